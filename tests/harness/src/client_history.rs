@@ -2,6 +2,7 @@
 //! simulated time at which each operation began and ended.
 
 use crate::node::{Cx, Node};
+use crate::property::Unsafe;
 use crate::run::Testbed;
 use crate::script::Script;
 use crate::simulation::state_history::ClientCall;
@@ -123,7 +124,7 @@ impl<M: Model> ClientHistory<M> {
                 }
                 let Times { ended, event, .. } = self.times[violation.operation];
                 let nanos = ended.map_or(0, SimTime::as_nanos);
-                Err(Failure { event, nanos, ..Failure::new("linearizability", text) })
+                Err(Failure { event, nanos, ..Failure::new(Unsafe::Linearizability, text) })
             }
             Verdict::Undecided(undecided) => Err(Failure::undecided(&undecided)),
         }

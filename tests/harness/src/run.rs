@@ -2,6 +2,7 @@
 
 use crate::monitor::Durability;
 use crate::panics::{catch_panic, catch_panic_with_calls};
+use crate::property::{FailureKind, Skipped};
 use crate::scenario::{Scenario, ScenarioScript, ScriptFuture};
 use crate::script::Script;
 use crate::simulation::progress::{ProgressCounter, endless_start};
@@ -164,7 +165,8 @@ pub struct Report {
     pub checking: Duration,
     /// The trace, if one was kept.
     pub trace: Vec<Record>,
-    /// How often each rare event occurred. Empty unless [`Options::count_events`] is set.
+    /// How often each rare event occurred. Unless [`Options::count_events`] is set, it has only
+    /// the reason of a [skipped](Self::skipped) run.
     pub events: EventCounts,
     /// The states of all servers, if they were recorded.
     pub states: Option<StateHistory>,
@@ -194,6 +196,12 @@ impl Report {
             backtrace: Vec::new(),
         }
     }
+
+    /// Returns why the script has ended without a verdict, if it has: see [`Skipped`]. Added in
+    /// version 0.7.0.
+    pub fn skipped(&self) -> Option<&'static str> {
+        Skipped::NAMES.iter().copied().find(|reason| self.events.contains_key(reason))
+    }
 }
 
 /// Adds to a failure what the testbed knows about it: after a timeout, which clients were waiting;
@@ -217,12 +225,11 @@ fn explain<C: Testbed>(testbed: &C, failure: Failure) -> Failure {
 /// Looks for a wrong reply before a failure that says nothing about safety. Otherwise a second bug
 /// would raise a grade.
 fn check_earlier_replies<C: Testbed>(testbed: &C, failure: &Failure) -> Outcome {
-    let is_other = ["panic", "speed", "state size", "snapshot size"].contains(&&*failure.property);
-    if !failure.is_timeout() && !is_other {
+    if failure.kind() == FailureKind::Unsafe {
         return Ok(());
     }
     match testbed.check_histories() {
-        Err(wrong) if wrong.property == "linearizability" => Err(wrong),
+        Err(wrong) if wrong.kind() == FailureKind::Unsafe => Err(wrong),
         _ => Ok(()),
     }
 }
@@ -297,17 +304,22 @@ fn run_boxed<C: Testbed>(
     if let Some(script) = started {
         let testbed = script.cluster();
         let checked = ThreadTime::now();
+        if let Err(failure) = &outcome
+            && let Some(reason) = Skipped::NAMES.iter().find(|it| **it == failure.property)
+        {
+            report.events.insert(reason, 1);
+            outcome = Ok(());
+        }
         outcome = match outcome {
             Ok(()) => testbed.check_histories().and_then(|()| testbed.simulation().check_views()),
-            Err(failure) if options.monitors == Monitors::Graded => {
+            Err(failure) => {
                 check_earlier_replies(&*testbed, &failure).and(Err(explain(&*testbed, failure)))
             }
-            Err(failure) => Err(explain(&*testbed, failure)),
         };
         report.checking = checked.elapsed();
         report.operations = testbed.operations();
         if options.count_events {
-            report.events = testbed.event_counts();
+            report.events.extend(testbed.event_counts());
         }
         if outcome.is_err() || options.trace.is_on() {
             report.history = testbed.history().to_vec();

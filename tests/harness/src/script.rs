@@ -10,6 +10,7 @@ mod executor;
 pub use executor::{Advance, Executor, Signal, Sleep, Task, Until};
 
 use crate::node::Node;
+use crate::property::NoProgress;
 use crate::run::Testbed;
 use crate::simulation::{Replica, Simulation, StopReason};
 use crate::{Failure, Outcome};
@@ -89,8 +90,10 @@ impl<C: Testbed> Script<C> {
         match outcome {
             Some(Err(failure)) => simulation.fail(failure),
             Some(Ok(())) => {}
-            None => simulation
-                .fail(Failure::new("script", "the script waits for something that can't happen")),
+            None => simulation.fail(Failure::new(
+                NoProgress::Script,
+                "the script waits for something that can't happen",
+            )),
         }
         simulation.outcome()
     }

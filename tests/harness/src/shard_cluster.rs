@@ -20,6 +20,7 @@ pub use reference::{MasterClerkNode, ReferenceShardKv, ShardClerkNode};
 use crate::client_history::ClientHistory;
 use crate::kv_cluster::{KvTestbed, service_config, show_service_config};
 use crate::node::{AnyMessage, Cx, Node};
+use crate::property::Rule;
 use crate::run::{Monitors, Options, Report, Testbed};
 use crate::scenario::Scenario;
 use crate::simulation::state_history::ClientCall;
@@ -325,7 +326,7 @@ impl Testbed for ShardCluster {
                 failure.facts
             );
             let Failure { event, nanos, .. } = failure;
-            return Err(Failure { event, nanos, ..Failure::new("rules of the master", facts) });
+            return Err(Failure { event, nanos, ..Failure::new(Rule::RulesOfTheMaster, facts) });
         }
         Ok(())
     }

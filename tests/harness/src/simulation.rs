@@ -17,6 +17,7 @@ pub(crate) use view::check_view;
 
 use crate::node::{AnyMessage, Cx, Node};
 use crate::panics::throw;
+use crate::property::NoProgress;
 use crate::{Failure, Outcome};
 use labrpc::{Codec, Network, NodeId, Rng, SimTime, Trace, World};
 use progress::ProgressCounter;
@@ -185,13 +186,13 @@ impl Simulation {
             }
         }
         if let Some(why) = self.world.halted() {
-            let failure = Failure::new("progress", why);
+            let failure = Failure::new(NoProgress::Progress, why);
             self.fail(failure);
         }
         if self.world.now() > SimTime::ZERO + self.limits.time {
             let facts =
                 format!("the script took more than {:?} of simulated time", self.limits.time);
-            self.fail(Failure::new("time limit", facts));
+            self.fail(Failure::new(NoProgress::TimeLimit, facts));
         }
         if self.failure.is_none() { StopReason::TimeReached } else { StopReason::Failed }
     }
@@ -201,7 +202,7 @@ impl Simulation {
         let steps = self.world.totals().steps;
         if steps > most {
             let facts = format!("the script took more than {most} steps");
-            self.fail(Failure::new("step limit", facts));
+            self.fail(Failure::new(NoProgress::StepLimit, facts));
         }
         // Most runs make fewer than `rate` steps in total, and skip the division.
         if steps > rate {
@@ -211,7 +212,7 @@ impl Simulation {
                     "more than {rate} steps per simulated second ({steps} in {seconds} s): servers \
                      may be replying to each other endlessly"
                 );
-                self.fail(Failure::new("step limit", facts));
+                self.fail(Failure::new(NoProgress::StepLimit, facts));
             }
         }
     }

@@ -16,6 +16,7 @@ use crate::suites::Scenario;
 use crate::suites::sessions::connect;
 use deviations::Kind;
 use harness::internal::add_note;
+use harness::property::NoProgress;
 use harness::run::{Options, Report, Testbed, run_script};
 use harness::script::{Script, Task};
 use harness::{Outcome, ensure};
@@ -122,7 +123,11 @@ impl Run {
         }
         courier.release();
         let are_done = lab.poll(50, 20_000, || tasks.iter().all(Task::is_finished)).await;
-        ensure!(are_done, "progress", "a client got no reply for 20 s after the deviations");
+        ensure!(
+            are_done,
+            NoProgress::Progress,
+            "a client got no reply for 20 s after the deviations"
+        );
         Ok(())
     }
 

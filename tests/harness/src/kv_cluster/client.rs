@@ -2,6 +2,7 @@
 
 use crate::client_history::ClientHistory;
 use crate::node::{Cx, Node};
+use crate::property::Unsafe;
 use crate::run::Testbed;
 use crate::script::{Script, ServerId};
 use crate::{Outcome, ensure};
@@ -55,7 +56,7 @@ impl<C: KvTestbed> Script<C> {
         let value = self.get(client, key).await;
         ensure!(
             value == expected,
-            "get",
+            Unsafe::Get,
             "the value of key {key} is {value:?} instead of {expected:?}"
         );
         Ok(())

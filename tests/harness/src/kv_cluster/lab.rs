@@ -3,6 +3,7 @@
 
 use super::{Client, KvCluster, KvImpl, Setup};
 use crate::node::Node;
+use crate::property::{NoProgress, Rule};
 use crate::script::Script;
 use crate::simulation::SLACK;
 use crate::{Outcome, ensure};
@@ -95,7 +96,7 @@ impl KvLab {
     /// Waits up to five seconds until a server believes that it is the leader, and returns it.
     pub async fn wait_for_leader(&self) -> Outcome<usize> {
         let has_leader = self.poll(50, 5_000, || self.leader().is_some()).await;
-        ensure!(has_leader, "one leader", "no server became leader within five seconds");
+        ensure!(has_leader, NoProgress::OneLeader, "no server became leader within five seconds");
         Ok(self.leaders()[0])
     }
 
@@ -134,7 +135,7 @@ pub(crate) fn check_group(
     let long = disks().filter(|it| it.raft_state_bytes() > 2 * limit).count();
     ensure!(
         2 * long <= servers.len() || disks().any(|it| !it.snapshot().is_empty()),
-        "state size",
+        Rule::StateSize,
         "no server has taken a snapshot, although most have more than twice the limit of {limit} bytes of Raft state"
     );
     Ok(())
@@ -146,14 +147,14 @@ pub(crate) fn check_disk(id: NodeId, disk: &Disk, limit: Option<usize>) -> Outco
     if let Some(limit) = limit {
         ensure!(
             bytes <= SLACK * limit,
-            "state size",
+            Rule::StateSize,
             "{id}'s Raft state has {bytes} bytes, more than {SLACK} times the limit of {limit}; \
              its snapshot has {snapshot} bytes"
         );
     } else {
         ensure!(
             snapshot == 0,
-            "no snapshots",
+            Rule::NoSnapshots,
             "{id} has a snapshot of {snapshot} bytes, although there is no limit on the Raft state"
         );
     }

@@ -3,6 +3,7 @@
 use super::KvsrvLab;
 use super::lock::LockHandle;
 use super::model::{Call, Returned};
+use crate::property::Unsafe;
 use crate::{Outcome, ensure, fail};
 use kvraft::kv;
 use kvsrv::{Clerk, Driver, Kv, Op, Pending, Reply};
@@ -107,7 +108,7 @@ impl Client {
         };
         ensure!(
             reply == expected,
-            "reply",
+            Unsafe::Reply,
             "{op:?} returned {reply:?} instead of {expected:?}{hint}"
         );
         Ok(())
@@ -123,7 +124,7 @@ impl Client {
         match self.call(Op::get(key)).await {
             Reply::Value { version, .. } => Ok(version),
             Reply::NoKey => Ok(0),
-            other => fail!("reply", "a get of key {key} returned {other:?}"),
+            other => fail!(Unsafe::Reply, "a get of key {key} returned {other:?}"),
         }
     }
 
@@ -132,7 +133,7 @@ impl Client {
         let reply = self.call(Op::put(key, value, version)).await;
         ensure!(
             matches!(reply, Reply::Ok | Reply::Maybe),
-            "reply",
+            Unsafe::Reply,
             "a put with version {version} returned {reply:?}, although key {key} had that version and \
              no other client writes it"
         );

@@ -1,6 +1,7 @@
 //! Controllers, and the checks of the configurations that they return and reach.
 
 use super::KvsrvLab;
+use crate::property::Unsafe;
 use crate::{Outcome, ensure, fail};
 use kvsrv::shards::{
     Config, ConfigNum, Controller, Gid, GroupOp, GroupReply, Shard, all_shards, shard_of,
@@ -137,7 +138,7 @@ impl KvsrvLab {
                     } else {
                         reply == GroupReply::WrongGroup
                     },
-                    "one owner",
+                    Unsafe::OneOwner,
                     "{gid} answers {op:?} with {reply:?}, and {owner} owns {shard} in {num}"
                 );
             }
@@ -155,7 +156,7 @@ impl KvsrvLab {
                     refused.push((shard, op));
                 } else if let Some((_, earlier)) = refused.iter().find(|(it, _)| *it == shard) {
                     fail!(
-                        "one owner",
+                        Unsafe::OneOwner,
                         "{gid} has frozen {shard} and refused {earlier:?}, but then answers {op:?} with {reply:?}"
                     );
                 }

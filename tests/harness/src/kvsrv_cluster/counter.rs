@@ -2,6 +2,7 @@
 
 use super::KvsrvLab;
 use crate::panics::throw;
+use crate::property::{NoProgress, Unsafe};
 use crate::{Failure, Outcome, ensure, fail};
 use kvsrv::{Rpc, StateMachine, Submitted};
 use labrpc::NodeId;
@@ -36,7 +37,7 @@ impl StateMachine for Counter {
     fn apply(&mut self, by: Increment) -> Counted {
         if self.0.contains(&by) {
             let facts = format!("{by:?} was submitted once, but a server applies it again");
-            throw(Failure::new("exactly once", facts));
+            throw(Failure::new(Unsafe::ExactlyOnce, facts));
         }
         self.0.push(by);
         Counted { by, value: self.0.len() as u64 }
@@ -86,16 +87,16 @@ impl Submitter {
         if let Some(Ok(Counted { by, value })) = result {
             ensure!(
                 by == mine,
-                "own result",
+                Unsafe::OwnResult,
                 "{server} answers {mine:?} with the result of {by:?}"
             );
             ensure!(
                 value > highest,
-                "linearizability",
+                Unsafe::Linearizability,
                 "{mine:?} returned {value}, but the counter was {highest} before it was submitted"
             );
             if let Some(other) = self.lab.cluster_mut().increments.counted.insert(value, mine) {
-                fail!("linearizability", "both {other:?} and {mine:?} returned {value}");
+                fail!(Unsafe::Linearizability, "both {other:?} and {mine:?} returned {value}");
             }
         }
         Ok(result.map(|result| result.map(|counted| counted.value)))
@@ -134,13 +135,17 @@ impl KvsrvLab {
             };
             let is_there = self.poll(10, 5_000, has_all).await;
             let value = counter.0.len();
-            ensure!(is_there, "progress", "{server}'s counter stays at {value}, below {highest}");
+            ensure!(
+                is_there,
+                NoProgress::Progress,
+                "{server}'s counter stays at {value}, below {highest}"
+            );
             let counted = &self.cluster().increments.counted;
             for (&value, by) in counted.iter().take_while(|(value, _)| **value <= highest) {
                 let applied = counter.0[value as usize - 1];
                 ensure!(
                     applied == *by,
-                    "replicas agree",
+                    Unsafe::ReplicasAgree,
                     "{by:?} returned {value}, but {server} has applied {applied:?} in that place"
                 );
             }

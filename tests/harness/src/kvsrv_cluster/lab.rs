@@ -3,6 +3,7 @@
 use super::KvsrvCluster;
 use crate::kv_cluster::check_group;
 use crate::node::Node;
+use crate::property::NoProgress;
 use crate::script::{Script, Task};
 use crate::{Outcome, ensure, fail};
 use kvsrv::shards::{FIRST_GROUP, Gid};
@@ -59,7 +60,7 @@ impl KvsrvLab {
         };
         self.poll(50, 5_000, || leader().is_some()).await;
         let Some(leader) = leader() else {
-            fail!("one leader", "no server became leader within five seconds")
+            fail!(NoProgress::OneLeader, "no server became leader within five seconds")
         };
         Ok(leader)
     }
@@ -72,7 +73,7 @@ impl KvsrvLab {
     /// Waits for a task, and fails if it takes more than this many seconds. `what` names the task.
     pub async fn within<T>(&self, seconds: u64, what: &str, task: Task<T>) -> Outcome<T> {
         let has_ended = self.poll(10, seconds * 1_000, || task.is_finished()).await;
-        ensure!(has_ended, "progress", "{what} has not ended within {seconds} s");
+        ensure!(has_ended, NoProgress::Progress, "{what} has not ended within {seconds} s");
         Ok(task.await)
     }
 

@@ -3,6 +3,7 @@
 use crate::Failure;
 use crate::node::{AnyMessage, LabServer};
 use crate::panics::throw;
+use crate::property::NoProgress;
 use crate::simulation::Replica;
 use kvsrv::{Op, Reply, Rsm, StateMachine, Submitted, Ticket};
 use labrpc::{Context, Instant, Kind, NodeId, Process, Wire};
@@ -140,7 +141,7 @@ impl<M: StateMachine, R: Rsm<M, Raft: Replica>> Replicated<M, R> {
         while let Some((ticket, result)) = self.rsm.next_finished() {
             let Some((client, call)) = self.open.remove(&ticket) else {
                 let facts = format!("{me} has finished {ticket:?} twice, or one that it never got");
-                throw(Failure::new("submit returns", facts));
+                throw(Failure::new(NoProgress::SubmitReturns, facts));
             };
             cx.send(client, Message::Reply(call, result));
         }
@@ -156,7 +157,7 @@ impl<M: StateMachine, R: Rsm<M, Raft: Replica>> Replicated<M, R> {
             let facts = format!(
                 "{me} has not been the leader for more than a second, but has not finished {ticket:?}"
             );
-            throw(Failure::new("submit returns", facts));
+            throw(Failure::new(NoProgress::SubmitReturns, facts));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! "Election safety: at most one leader can be elected in a given term" (figure 3, section 5.2).
 
 use super::{Monitor, Step};
+use crate::property::Unsafe;
 use crate::{Outcome, ensure};
 use labrpc::NodeId;
 use litemap::LiteMap;
@@ -20,7 +21,7 @@ impl Monitor for ElectionSafety {
         let leader = *self.leaders.entry(term).or_insert(step.node);
         ensure!(
             leader == step.node,
-            "election safety",
+            Unsafe::ElectionSafety,
             "{leader} and {} are both leaders of term {}",
             step.node,
             term.get()

@@ -6,6 +6,7 @@
 //! restart.
 
 use super::{Monitor, Step};
+use crate::property::Unsafe;
 use crate::{Outcome, ensure};
 
 #[derive(Clone, Copy, Default)]
@@ -40,14 +41,14 @@ impl Monitor for InOrder {
             if record.is_snapshot {
                 ensure!(
                     index > last.index,
-                    "in-order apply",
+                    Unsafe::InOrderApply,
                     "{node} applied a snapshot up to entry {index} after {}",
                     previous()
                 );
             } else {
                 ensure!(
                     index == last.index + 1,
-                    "in-order apply",
+                    Unsafe::InOrderApply,
                     "{node} applied entry {index} after {}, instead of entry {}",
                     previous(),
                     last.index + 1
@@ -58,7 +59,7 @@ impl Monitor for InOrder {
         let commit = step.status.commit.get();
         ensure!(
             last.index <= commit,
-            "apply only what is committed",
+            Unsafe::ApplyOnlyWhatIsCommitted,
             "{node} applied entry {}, but its commit index is {commit}",
             last.index
         );

@@ -2,6 +2,7 @@
 //! new entries" (figure 3, section 5.3).
 
 use super::{Monitor, Step};
+use crate::property::Unsafe;
 use crate::{Outcome, ensure};
 use labrpc::Persister;
 use raft::Index;
@@ -18,7 +19,7 @@ impl Monitor for LeaderAppendOnly {
         let (old, new) = (before.last, step.status.last);
         ensure!(
             new >= old,
-            "leader append-only",
+            Unsafe::LeaderAppendOnly,
             "{node} leads {term}, and the last entry of its log went from {old} back to {new}"
         );
         let on_disk = step.disk.log();
@@ -28,7 +29,7 @@ impl Monitor for LeaderAppendOnly {
         {
             ensure!(
                 from > old.index.get(),
-                "leader append-only",
+                Unsafe::LeaderAppendOnly,
                 "{node} leads {term} and overwrote entry {from} of its log, whose last entry was \
                  {old}"
             );

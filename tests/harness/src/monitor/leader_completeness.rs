@@ -12,6 +12,7 @@
 //!   that of the next leader, or that of state machine safety.
 
 use super::{Monitor, Step};
+use crate::property::Unsafe;
 use crate::{Outcome, ensure, fail};
 use labrpc::{Disk, NodeId};
 use litemap::LiteMap;
@@ -59,7 +60,7 @@ impl LeaderCompleteness {
             };
             if let Some(instead) = instead {
                 fail!(
-                    "leader completeness",
+                    Unsafe::LeaderCompleteness,
                     "{} became leader of {} without entry {id}, which was committed in \
                      {committed_in}: {instead}",
                     step.node,
@@ -85,7 +86,7 @@ impl LeaderCompleteness {
         for (&term, &(leader, last)) in self.leaders.iter().skip(first) {
             ensure!(
                 last >= id,
-                "leader completeness",
+                Unsafe::LeaderCompleteness,
                 "{} committed {id} in {now}, but {leader} was elected leader of {term} without it: \
                  its log ended at {last}",
                 step.node

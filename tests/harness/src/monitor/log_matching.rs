@@ -8,6 +8,7 @@
 
 use super::by_index::ByIndex;
 use super::{Digest, Monitor, Step, digest};
+use crate::property::Unsafe;
 use crate::{Outcome, ensure, fail};
 use labrpc::NodeId;
 use litemap::LiteMap;
@@ -45,7 +46,7 @@ impl LogMatching {
         let (server, snapshot) = (step.node, view.last_included());
         let contradicts = |entry: LogId| {
             fail!(
-                "log matching",
+                Unsafe::LogMatching,
                 "the snapshot of {server} ends at {snapshot}, but it keeps entry {entry} of \
                  another log. Keep entries only if the log has the snapshot's last entry, with the \
                  same term"
@@ -94,7 +95,7 @@ impl Monitor for LogMatching {
         for index in Index::span(start, held.end.prev()) {
             let Some((term, command)) = view.entry(step.disk, index) else {
                 fail!(
-                    "log matching",
+                    Unsafe::LogMatching,
                     "{server} says that its log has entries {}..{}, but entry {index} is missing",
                     held.start,
                     held.end
@@ -105,7 +106,7 @@ impl Monitor for LogMatching {
             let known = self.known(id, Entry { term, digest, previous: None, server });
             ensure!(
                 known.digest == digest,
-                "log matching",
+                Unsafe::LogMatching,
                 "{server} has another command in entry {id} than {} had there before",
                 subject(known.server, server)
             );
@@ -113,7 +114,7 @@ impl Monitor for LogMatching {
                 let (other, first) = *known.previous.get_or_insert((term, server));
                 ensure!(
                     other == term,
-                    "log matching",
+                    Unsafe::LogMatching,
                     "{server} has entry {id} after an entry of {term}, but {} had it after an \
                      entry of {other}",
                     subject(first, server)

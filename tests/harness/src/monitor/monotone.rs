@@ -4,6 +4,7 @@
 //! crash can take it back to the last term and vote that were durable.
 
 use super::{Monitor, Step};
+use crate::property::{Rule, Unsafe};
 use crate::{Outcome, ensure};
 use labrpc::NodeId;
 use raft::{Index, Term};
@@ -40,7 +41,7 @@ impl Monitor for Monotone {
             (last.term, last.voted_for) = last.durable;
         }
         let (old, new) = (last.term, status.term);
-        ensure!(new >= old, "monotone term", "{node}'s term went from {old} back to {new}");
+        ensure!(new >= old, Unsafe::MonotoneTerm, "{node}'s term went from {old} back to {new}");
         let voted_for = step.view.and_then(raft::View::voted_for);
         if step.view.is_some()
             && new == old
@@ -48,7 +49,7 @@ impl Monitor for Monotone {
         {
             ensure!(
                 voted_for == Some(before),
-                "one vote per term",
+                Unsafe::OneVotePerTerm,
                 "{node} voted for {before} in {new}, but now its vote in that term is {}",
                 voted_for.map_or("none".to_string(), |id| id.to_string())
             );
@@ -57,7 +58,7 @@ impl Monitor for Monotone {
             let (old, new) = (last.commit, status.commit);
             ensure!(
                 new >= old,
-                "monotone commit index",
+                Rule::MonotoneCommitIndex,
                 "{node}'s commit index went from {old} back to {new}"
             );
         }

@@ -6,6 +6,7 @@
 //! counts as having it, because its state is unknown.
 
 use super::{Monitor, Step};
+use crate::property::Unsafe;
 use crate::{Outcome, ensure};
 use raft::{Index, LogId};
 
@@ -28,7 +29,7 @@ impl Monitor for OnMajority {
         let holders = (step.count_holders)(id);
         ensure!(
             2 * holders > step.servers,
-            "committed on a majority",
+            Unsafe::CommittedOnAMajority,
             "{} committed entry {id}, but only {holders} of {} servers have it",
             step.node,
             step.servers

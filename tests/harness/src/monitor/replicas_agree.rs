@@ -6,6 +6,7 @@
 
 use super::{Digest, Monitor, Step, digest};
 use crate::node::Node;
+use crate::property::Unsafe;
 use crate::{Outcome, ensure};
 use labrpc::NodeId;
 use litemap::LiteMap;
@@ -37,7 +38,7 @@ impl ReplicasAgree {
         };
         ensure!(
             *expected == digest,
-            "replicas agree",
+            Unsafe::ReplicasAgree,
             "{server} has applied all entries up to {index}, but its state differs from the one that {first} had at this index{}",
             known
                 .as_ref()

@@ -7,6 +7,7 @@
 //! term is a different entry.
 
 use super::{Monitor, Step};
+use crate::property::Unsafe;
 use crate::{Outcome, ensure};
 
 pub struct StateMachineSafety;
@@ -21,7 +22,7 @@ impl Monitor for StateMachineSafety {
             let command = step.committed.command(index).unwrap_or_default();
             ensure!(
                 first == record.id,
-                "state machine safety",
+                Unsafe::StateMachineSafety,
                 "{} applied entry {}, but entry {first} was applied at this index before; both \
                  have the command {}",
                 step.node,

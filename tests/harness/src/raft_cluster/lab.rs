@@ -3,6 +3,7 @@
 
 use super::{RaftCluster, RaftImpl, Setup};
 use crate::node::{Cx, Node};
+use crate::property::{NoProgress, Unsafe};
 use crate::script::{Script, ServerId};
 use crate::{Failure, Outcome, ensure, fail};
 use labrpc::{CrashPoint, Trace};
@@ -76,7 +77,7 @@ impl RaftLab {
     pub fn restart(&self, server: usize) {
         self.crash(server);
         if let Err(lost) = self.world(|world| world.restart(server.node())) {
-            let failure = Failure::new("script", lost.to_string());
+            let failure = Failure::new(NoProgress::Script, lost.to_string());
             self.cluster_mut().simulation.fail(failure);
         }
     }
@@ -106,26 +107,30 @@ impl RaftLab {
                 if status.is_leader
                     && let Some(other) = leaders.insert(status.term, server)
                 {
-                    fail!("one leader", "n{other} and n{server} both lead {}", status.term);
+                    fail!(
+                        NoProgress::OneLeader,
+                        "n{other} and n{server} both lead {}",
+                        status.term
+                    );
                 }
             }
             if let Some((_, &leader)) = leaders.last() {
                 return Ok(leader);
             }
         }
-        fail!("one leader", "no connected server became leader within five seconds")
+        fail!(NoProgress::OneLeader, "no connected server became leader within five seconds")
     }
 
     /// Returns the term of the connected servers. Fails if they have different terms.
     pub fn check_terms(&self) -> Outcome<Term> {
         let servers = self.connected();
         let Some((first, Status { term, .. })) = servers.first() else {
-            fail!("agreed term", "no server is connected")
+            fail!(NoProgress::AgreedTerm, "no server is connected")
         };
         for (server, status) in &servers {
             ensure!(
                 status.term == *term,
-                "agreed term",
+                NoProgress::AgreedTerm,
                 "n{first} is in {term}, but n{server} is in {}",
                 status.term
             );
@@ -138,7 +143,7 @@ impl RaftLab {
         for (server, status) in self.connected() {
             ensure!(
                 !status.is_leader,
-                "no leader",
+                NoProgress::NoLeader,
                 "n{server} believes that it leads {}, but there should be no leader",
                 status.term
             );
@@ -175,7 +180,7 @@ impl RaftLab {
         let count = self.n_committed(index);
         ensure!(
             count == 0,
-            "not committed",
+            Unsafe::NotCommitted,
             "{count} servers have applied entry {index}, which should not be committed"
         );
         Ok(())
@@ -212,7 +217,7 @@ impl RaftLab {
             }
             ensure!(
                 retry == Retry::Yes,
-                "agreement",
+                NoProgress::Agreement,
                 "n{server} accepted the command {} as entry {id}, but {} servers applied it within \
                  2 s instead of {expected}",
                 command.escape_ascii(),
@@ -220,7 +225,7 @@ impl RaftLab {
             );
         }
         fail!(
-            "agreement",
+            NoProgress::Agreement,
             "the command {} was not applied by {expected} servers within 10 s",
             command.escape_ascii()
         )
@@ -263,7 +268,7 @@ impl RaftLab {
         let count = self.n_committed(index);
         ensure!(
             count >= expected,
-            "agreement",
+            NoProgress::Agreement,
             "{count} servers applied entry {index} within half a minute instead of {expected}"
         );
         Ok(self.command_at(index))

@@ -15,6 +15,7 @@ pub use actions::{Action, Listener};
 
 use super::{RaftLab, Retry};
 use crate::node::{Cx, Node};
+use crate::property::NoProgress;
 use crate::run::Testbed;
 use crate::script::ServerId;
 use crate::{Outcome, ensure, fail};
@@ -159,7 +160,7 @@ impl ManualCluster {
             let is_accepted =
                 self.lab.start(server, self.commands.to_string().as_bytes()).is_some();
             let is_refused = !is_accepted && self.lab.is_up(server);
-            ensure!(!is_refused, "accepts commands", "leader n{server} refused a command");
+            ensure!(!is_refused, NoProgress::AcceptsCommands, "leader n{server} refused a command");
             self.end_action(server, None)?;
         }
         Ok(())
@@ -236,7 +237,10 @@ impl ManualCluster {
         while !has_occurred(self) {
             let wait = self.time_to_timer(server).filter(|wait| waited + *wait <= LONGEST_WAIT);
             let Some(wait) = wait else {
-                fail!("progress", "n{server} heard nothing for 10 s, but did not {should}");
+                fail!(
+                    NoProgress::Progress,
+                    "n{server} heard nothing for 10 s, but did not {should}"
+                );
             };
             self.advance_clock(server, wait)?;
             waited += wait.max(ACTION_TIME);
@@ -325,7 +329,7 @@ impl ManualCluster {
         let asks = |it: &Rc<Sent>| it.from() == follower && it.message.kind() == Kind::Request;
         ensure!(
             !self.history[leader][old..].iter().any(asks),
-            "stable leader",
+            NoProgress::StableLeader,
             "n{follower} asked for votes, although it got a message of leader n{leader} at each \
              heartbeat. Each append and snapshot of the current term makes its receiver a \
              follower and resets its election timer, also if the append is refused"
@@ -363,7 +367,10 @@ impl ManualCluster {
                 return Ok(true);
             }
         }
-        fail!("replication", "n{follower} lacks entries of n{leader} after {most} requests")
+        fail!(
+            NoProgress::Replication,
+            "n{follower} lacks entries of n{leader} after {most} requests"
+        )
     }
 
     /// Lets a leader copy its log to followers that are a majority with it, and commit it. Returns
@@ -386,7 +393,7 @@ impl ManualCluster {
                 self.round_trip(leader, follower)?;
             }
         }
-        fail!("agreement", "a majority has entry {last}, but n{leader} doesn't commit it")
+        fail!(NoProgress::Agreement, "a majority has entry {last}, but n{leader} doesn't commit it")
     }
 
     // ---- elections ---------------------------------------------------------------------------
@@ -422,7 +429,7 @@ impl ManualCluster {
             self.round_trip(leader, witness)?;
         }
         fail!(
-            "old leader steps down",
+            NoProgress::OldLeaderStepsDown,
             "n{leader} still leads, although n{witness} has a later term. A server must answer a \
              request of an earlier term, and the leader must adopt the term of that reply"
         )
@@ -457,6 +464,9 @@ impl ManualCluster {
                 }
             }
         }
-        fail!("election", "the log of n{candidate} is up-to-date, but {voters:?} don't elect it")
+        fail!(
+            NoProgress::Election,
+            "the log of n{candidate} is up-to-date, but {voters:?} don't elect it"
+        )
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::Failure;
 use crate::node::{LabServer, RaftServer};
+use crate::property::Unsafe;
 use crate::simulation::{ApplyRecords, RecordingRaft, Replica};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Process};
@@ -77,7 +78,7 @@ impl<R: Consensus> Server<R> {
                 // A Raft that repeats an entry may do so for ever, so stop here.
                 let facts =
                     format!("{} applied entry {} after entry {}", cx.me, id.index, self.last);
-                self.error.get_or_insert_with(|| Failure::new("in-order apply", facts));
+                self.error.get_or_insert_with(|| Failure::new(Unsafe::InOrderApply, facts));
                 return;
             }
             self.last = id.index;
@@ -88,7 +89,8 @@ impl<R: Consensus> Server<R> {
                     Ok(history) => self.history = history,
                     Err(why) => {
                         let facts = format!("{} can't load its snapshot: {why}", cx.me);
-                        self.error.get_or_insert_with(|| Failure::new("snapshot content", facts));
+                        self.error
+                            .get_or_insert_with(|| Failure::new(Unsafe::SnapshotContent, facts));
                     }
                 }
             } else {

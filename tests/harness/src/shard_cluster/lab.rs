@@ -4,6 +4,7 @@
 use super::{Setup, ShardCluster, ShardImpl};
 use crate::kv_cluster::{Client, check_disk};
 use crate::node::{Cx, GroupStatus, Node};
+use crate::property::{Rule, Unsafe};
 use crate::script::Script;
 use crate::{Outcome, fail};
 use labrpc::{NodeId, Persister, Trace};
@@ -90,7 +91,7 @@ impl ShardLab {
         match self.ask(admin, op.clone()).await {
             Reply::Made(num) => Ok(num),
             other => fail!(
-                "configuration made",
+                Unsafe::ConfigurationMade,
                 "the master's reply to {op:?} is {other:?} instead of a new configuration"
             ),
         }
@@ -101,7 +102,7 @@ impl ShardLab {
         match self.ask(admin, Op::Query { num }).await {
             Reply::Config(config) => Ok(config),
             other => fail!(
-                "query",
+                Rule::Query,
                 "the master's reply to a query is {other:?} instead of a configuration"
             ),
         }
@@ -125,7 +126,7 @@ impl ShardLab {
             Reply::Made(_) => Ok(true),
             Reply::Unchanged(_) => Ok(false),
             other => fail!(
-                "configuration made",
+                Unsafe::ConfigurationMade,
                 "the master's reply to moving {shard} to g{gid} is {other:?}"
             ),
         }

@@ -5,6 +5,7 @@ use crate::Failure;
 use crate::kv_cluster::replies::text;
 use crate::node::{GroupStatus, KvClerk, LabServer, MasterClerk};
 use crate::panics::throw;
+use crate::property::Rule;
 use crate::simulation::{ApplyRecords, RecordingRaft, Replica};
 use kvraft::kv;
 use kvraft::rsm::{self, ClientId, ClientMessage};
@@ -212,7 +213,7 @@ impl<R: Consensus> Process for ShardClerkNode<R> {
         self.clerk.on_message(cx, from, message);
         if self.clerk.refused() > 0 {
             let facts = format!("{} got a message from {from} that no correct node sends", cx.me);
-            throw(Failure::new("no message refused", facts));
+            throw(Failure::new(Rule::NoMessageRefused, facts));
         }
     }
 

@@ -5,6 +5,7 @@
 
 use super::moves::Moves;
 use crate::node::{GroupStatus, Node};
+use crate::property::{Rule, Unsafe};
 use crate::simulation::{EventCounts, StepObserver};
 use crate::{Outcome, ensure};
 use labrpc::{Fingerprint, NodeId, World};
@@ -71,7 +72,7 @@ impl ShardMonitor {
         let known = self.configs.entry(num).or_insert_with(|| now.config.clone().into_owned());
         ensure!(
             *known == *now.config,
-            "configurations agree",
+            Unsafe::ConfigurationsAgree,
             "{id} of {gid} has the configuration {:?}, but another server's configuration with \
              this number is {known:?}",
             now.config
@@ -80,7 +81,7 @@ impl ShardMonitor {
         let other = *group.digests.entry(now.applied).or_insert(digest);
         ensure!(
             other == digest,
-            "replicas agree",
+            Unsafe::ReplicasAgree,
             "two servers of {gid} have applied {} entries, but have different configurations or \
              shards; one of them, {id}, is in configuration {num} and has the shards {:?}",
             now.applied,
@@ -92,7 +93,7 @@ impl ShardMonitor {
         let entries = now.applied - group.applied;
         ensure!(
             num >= group.config && num - group.config <= entries,
-            "configurations one by one",
+            Rule::ConfigurationsOneByOne,
             "{gid} went from configuration {} to {num} with {entries} log entries; each \
              configuration needs an entry of its own",
             group.config
@@ -115,7 +116,7 @@ impl ShardMonitor {
         for shard in &now.keys {
             ensure!(
                 has(shard),
-                "deletes moved shards",
+                Rule::DeletesMovedShards,
                 "{gid} stores keys of {shard}, which it has not received yet or should have \
                  deleted. A group begins the next configuration only after it has deleted the \
                  shards that it gives away (rule 1 of the chapter)"
@@ -129,7 +130,7 @@ impl ShardMonitor {
             holders.remove(&gid);
             ensure!(
                 !holders.is_empty(),
-                "no shard is lost",
+                Unsafe::NoShardIsLost,
                 "{gid} deleted {shard} before another group had committed it"
             );
             if let Some((receiver, restarts)) = self.received.get(shard)
@@ -154,12 +155,12 @@ impl ShardMonitor {
             let (other, num) = (*self.serving.entry(*shard).or_insert(gid), now.config.num);
             ensure!(
                 other == gid,
-                "one group per shard",
+                Unsafe::OneGroupPerShard,
                 "{gid} serves {shard} in configuration {num}, but {other} still serves it too"
             );
             ensure!(
                 now.config.owner(*shard) == Some(gid),
-                "serves only its own shards",
+                Unsafe::ServesOnlyItsOwnShards,
                 "{gid} serves {shard}, which is not assigned to it in {:?}",
                 now.config
             );

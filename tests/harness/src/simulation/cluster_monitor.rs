@@ -6,6 +6,7 @@ use crate::monitor::{
     self, CheckedSteps, CommittedLog, Durability, Monitor, PersistentState, SnapshotsAgree, Step,
 };
 use crate::node::Node;
+use crate::property::{NoProgress, Rule, Unsafe};
 use crate::{Outcome, ensure};
 use labrpc::{Disk, Fingerprint, NodeId, Persister, Rng, World};
 use raft::{Index, LogId, Status};
@@ -296,13 +297,13 @@ impl ClusterMonitor {
         let (max_bytes, max_entries) = (SLACK * limit, SLACK * limit / LAB_ENTRY_BYTES);
         ensure!(
             bytes <= max_bytes,
-            "state size",
+            Rule::StateSize,
             "{id}'s Raft state has {bytes} bytes, not counting entries that it hasn't applied; the \
              maximum is {max_bytes} ({SLACK} times the limit): take snapshots earlier"
         );
         ensure!(
             entries as usize <= max_entries,
-            "state size",
+            Rule::StateSize,
             "{id}'s log has {entries} entries that it has applied; the maximum is {max_entries}: \
              take snapshots earlier"
         );
@@ -332,7 +333,7 @@ impl ClusterMonitor {
     fn commit(&mut self, id: NodeId, index: u64, entry: Option<LogId>, command: &[u8]) -> Outcome {
         ensure!(
             self.committed.record(index, entry, command),
-            "state machine safety",
+            Unsafe::StateMachineSafety,
             "{id} {} the command {} at index {index}, but {} was applied there before",
             if entry.is_some() { "applied" } else { "applied a snapshot with" },
             command.escape_ascii(),
@@ -347,13 +348,13 @@ fn check_requests(id: NodeId, replica: &dyn Replica) -> Outcome {
     let refused = replica.refused();
     ensure!(
         refused == 0,
-        "no message refused",
+        Rule::NoMessageRefused,
         "{id} refused {refused} messages, commands or snapshots that no correct server sends"
     );
     let reads = replica.unfinished_reads();
     ensure!(
         replica.status().is_leader || reads == 0,
-        "unfinished reads",
+        NoProgress::UnfinishedReads,
         "{id} no longer leads, but has not refused {reads} reads"
     );
     Ok(())

@@ -4,6 +4,7 @@
 //! If it showed a wrong one, they would report errors that it doesn't have.
 
 use super::Replica;
+use crate::property::Rule;
 use crate::{Outcome, ensure, fail};
 use labrpc::{Disk, NodeId, Persister};
 use raft::{LogId, Status, View};
@@ -16,7 +17,7 @@ pub fn require_view(id: NodeId, replica: Option<&dyn Replica>) -> Outcome {
         Some(_) => return Ok(()),
     };
     fail!(
-        "view",
+        Rule::View,
         "{id}'s {missing} returned `None`, but grading needs it to check the server's log"
     )
 }
@@ -27,28 +28,28 @@ pub fn check_view(id: NodeId, status: Status, view: &dyn View, disk: &Disk) -> O
     let last = status.last;
     ensure!(
         log.start <= log.end && log.end == last.index.next(),
-        "view",
+        Rule::View,
         "{id}'s `View::log` is {}..{}, but the last entry in its status is {last}",
         log.start,
         log.end
     );
     ensure!(
         log.start <= last_included.index.next(),
-        "view",
+        Rule::View,
         "{id}'s snapshot ends at {last_included} and its log starts at {}: entries are missing \
          between them",
         log.start
     );
     ensure!(
         last_included == LogId::BEFORE_FIRST || !disk.snapshot().is_empty(),
-        "view",
+        Rule::View,
         "{id}'s `View::last_included` is {last_included}, but there is no snapshot on its disk"
     );
     if log.start < log.end {
         let term = view.entry(disk, last.index).map(|(term, _)| term);
         ensure!(
             term == Some(last.term),
-            "view",
+            Rule::View,
             "{id}'s `View::entry` returned {} at index {}, but the last entry in its status is {last}",
             term.map_or("nothing".to_string(), |term| format!("an entry of {term}")),
             last.index
@@ -56,7 +57,7 @@ pub fn check_view(id: NodeId, status: Status, view: &dyn View, disk: &Disk) -> O
     }
     ensure!(
         !status.is_leader || view.voted_for() == Some(id),
-        "view",
+        Rule::View,
         "{id} leads {}, but its `View::voted_for` isn't {id}",
         status.term
     );

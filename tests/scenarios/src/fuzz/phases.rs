@@ -19,6 +19,7 @@
 
 use super::{FuzzCase, Subject};
 use crate::suites::Scenario;
+use harness::property::NoProgress;
 use harness::run::{self, Options, Report, Testbed, rerun_with_full_checks};
 use harness::scenario::ScriptFuture;
 use harness::script::{Script, Task};
@@ -94,7 +95,7 @@ pub(super) async fn wait_until<C: Testbed>(
     while !is_done() {
         if script.now().since(began) >= limit {
             let servers = script.simulation().describe_servers(&case.all_servers());
-            fail!("progress", "{awaited} within {limit:?} after the faults; {servers}");
+            fail!(NoProgress::Progress, "{awaited} within {limit:?} after the faults; {servers}");
         }
         script.sleep_ms(20).await;
     }

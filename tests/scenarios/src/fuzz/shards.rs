@@ -5,6 +5,7 @@ use super::FuzzCase;
 use super::kv::{start_clients, use_all_keys};
 use super::master::setup;
 use super::phases::{pause, run_case, run_phases};
+use harness::property::Rule;
 use harness::run::{Options, Report};
 use harness::shard_cluster::{Admin, ShardCluster, ShardImpl, ShardLab};
 use harness::{Outcome, ensure};
@@ -75,7 +76,7 @@ async fn return_with_other_servers(lab: &ShardLab, admin: Admin, gid: u64) -> Ou
         let reply = lab.ask(admin, Op::Join { groups: [(Gid::new(gid), servers)].into() }).await;
         ensure!(
             matches!(reply, Reply::Invalid(_)),
-            "invalid request",
+            Rule::InvalidRequest,
             "group {gid} has left, and joins with another server. The master's reply is {reply:?}"
         );
     }

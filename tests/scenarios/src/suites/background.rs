@@ -2,6 +2,7 @@
 
 use super::generic::token;
 use harness::kv_cluster::{Client, KvLab, KvTestbed};
+use harness::property::Unsafe;
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::run::Testbed;
 use harness::script::{Script, Task};
@@ -188,7 +189,7 @@ pub(super) fn check_kept(seen: &[Vec<u8>], log: &[Vec<u8>]) -> Outcome {
     for command in seen {
         ensure!(
             log.contains(command),
-            "committed for good",
+            Unsafe::CommittedForGood,
             "a client saw {} committed, but the final log of {} entries lacks it",
             command.escape_ascii(),
             log.len()

@@ -3,6 +3,7 @@
 
 use super::background::restart_all;
 use harness::kv_cluster::{ELECTION_MS, KvLab};
+use harness::property::{Rule, TooSlow, Unsafe};
 use harness::{Outcome, ensure};
 use linearizability::KvOp;
 use std::cell::Cell;
@@ -42,14 +43,14 @@ pub fn check_appends(value: &str, client: u64, numbers: Range<u64>) -> Outcome {
     for number in numbers {
         let token = token(client, number);
         let Some(at) = value.find(&token) else {
-            harness::fail!("exactly once", "the append {token:?} is missing in {value:?}");
+            harness::fail!(Unsafe::ExactlyOnce, "the append {token:?} is missing in {value:?}");
         };
         ensure!(
             value.rfind(&token) == Some(at),
-            "exactly once",
+            Unsafe::ExactlyOnce,
             "the append {token:?} was executed more than once: {value:?}"
         );
-        ensure!(last < Some(at), "order of appends", "{token:?} is out of order in {value:?}");
+        ensure!(last < Some(at), Unsafe::OrderOfAppends, "{token:?} is out of order in {value:?}");
         last = Some(at);
     }
     Ok(())
@@ -88,7 +89,7 @@ async fn client(
             let got = lab.get(client, key).await;
             ensure!(
                 load.random_keys || got == value,
-                "get",
+                Unsafe::Get,
                 "client {number} read {got:?} instead of {value:?}, which it had written"
             );
         }
@@ -141,7 +142,7 @@ pub(super) async fn generic(lab: KvLab, load: Load) -> Outcome {
                 check_appends(&found, number, numbers)?;
                 ensure!(
                     found == value,
-                    "exactly once",
+                    Unsafe::ExactlyOnce,
                     "key {number} is {found:?}, but its only client wrote {value:?}"
                 );
             }
@@ -172,7 +173,7 @@ pub(super) async fn speed(lab: KvLab) -> Outcome {
 pub(super) fn check_latency(what: &str, each: Duration) -> Outcome {
     ensure!(
         each.as_micros() <= 33_333,
-        "speed",
+        TooSlow::Speed,
         "{what} took {each:?} on average, more than a third of a heartbeat interval (33.3 ms)"
     );
     Ok(())
@@ -183,9 +184,13 @@ pub(super) fn check_snapshot_size(largest: usize, operations: u64) -> Outcome {
     const MOST: usize = 500;
     ensure!(
         largest > 0,
-        "snapshot taken",
+        Rule::SnapshotTaken,
         "no server has a snapshot after {operations} operations"
     );
-    ensure!(largest <= MOST, "snapshot size", "a snapshot has {largest} bytes, more than {MOST}");
+    ensure!(
+        largest <= MOST,
+        Rule::SnapshotSize,
+        "a snapshot has {largest} bytes, more than {MOST}"
+    );
     Ok(())
 }

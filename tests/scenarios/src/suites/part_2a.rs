@@ -2,6 +2,7 @@
 
 use super::background::{connect, disconnect};
 use super::scenarios;
+use harness::property::{NoProgress, Rule};
 use harness::raft_cluster::{RaftCluster, RaftLab};
 use harness::{Outcome, ensure};
 
@@ -21,13 +22,13 @@ async fn initial_election_2a(lab: RaftLab) -> Outcome {
     lab.check_one_leader().await?;
     lab.sleep_ms(50).await;
     let term = lab.check_terms()?;
-    ensure!(term.get() >= 1, "term", "a leader was elected in term {}", term.get());
+    ensure!(term.get() >= 1, Rule::Term, "a leader was elected in term {}", term.get());
     lab.sleep_ms(2_000).await;
     // The Go suite only warns here, but on a reliable network there is no reason for a new term.
     let later = lab.check_terms()?;
     ensure!(
         later == term,
-        "stable leader",
+        NoProgress::StableLeader,
         "the term changed from {term} to {later}, although nothing failed"
     );
     lab.check_one_leader().await?;
@@ -41,13 +42,13 @@ async fn re_election_2a(lab: RaftLab) -> Outcome {
     lab.disconnect(first);
     let successor = lab.check_one_leader().await?;
     let term = lab.status(successor).map(|status| status.term);
-    ensure!(term > first_term, "new term", "n{successor} leads {term:?} after {first_term:?}");
+    ensure!(term > first_term, Rule::NewTerm, "n{successor} leads {term:?} after {first_term:?}");
 
     // The old leader reconnects and steps down.
     lab.connect(first);
     let second = lab.check_one_leader().await?;
     let deposed = lab.status(first).is_some_and(|status| !status.is_leader || second == first);
-    ensure!(deposed, "old leader steps down", "n{first} still leads after it reconnected");
+    ensure!(deposed, NoProgress::OldLeaderStepsDown, "n{first} still leads after it reconnected");
 
     // Without a majority there is no leader.
     lab.disconnect(second);

@@ -2,6 +2,7 @@
 
 use super::background::{agree_on, connect, disconnect};
 use super::scenarios;
+use harness::property::{NoProgress, Rule, TooSlow};
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
 use harness::{Outcome, ensure, fail};
 
@@ -42,7 +43,7 @@ async fn basic_agree_2b(lab: RaftLab) -> Outcome {
     for expected in 1..=3 {
         lab.demand_uncommitted(expected)?;
         let index = lab.one_number(expected * 100, lab.servers(), Retry::No).await?;
-        ensure!(index == expected, "index", "got {index}, not {expected}");
+        ensure!(index == expected, Rule::Index, "got {index}, not {expected}");
     }
     Ok(())
 }
@@ -58,18 +59,18 @@ async fn rpc_bytes_2b(lab: RaftLab) -> Outcome {
     for expected in 2..=11 {
         let command: Vec<u8> = (0..5000).map(|_| b'a' + lab.below(26) as u8).collect();
         let index = lab.one(&command, lab.servers(), Retry::No).await?;
-        ensure!(index == expected, "index", "got {index}, not {expected}");
+        ensure!(index == expected, Rule::Index, "got {index}, not {expected}");
     }
     let bytes = lab.bytes_total() - before;
     let crossings = bytes / 5_000;
     ensure!(
         crossings >= 20,
-        "RPC bytes",
+        TooSlow::RpcBytes,
         "{bytes} bytes are too few to send ten commands of 5,000 bytes to two followers"
     );
     ensure!(
         crossings <= MAX_CROSSINGS,
-        "RPC bytes",
+        TooSlow::RpcBytes,
         "the servers sent {bytes} bytes, enough for {crossings} commands, more than {MAX_CROSSINGS}"
     );
     Ok(())
@@ -88,9 +89,9 @@ async fn follower_failure_2b(lab: RaftLab) -> Outcome {
     lab.disconnect((leader + 1) % n);
     lab.disconnect((leader + 2) % n);
     let Some(id) = lab.start(leader, b"104") else {
-        fail!("accepts commands", "leader n{leader} refused a command");
+        fail!(NoProgress::AcceptsCommands, "leader n{leader} refused a command");
     };
-    ensure!(id.index.get() == 4, "index", "got {}, not 4", id.index);
+    ensure!(id.index.get() == 4, Rule::Index, "got {}, not 4", id.index);
     lab.sleep_ms(2_000).await;
     lab.demand_uncommitted(4)
 }
@@ -139,9 +140,9 @@ async fn fail_no_agree_2b(lab: RaftLab) -> Outcome {
     let followers = [1, 2, 3].map(|k| (leader + k) % n);
     disconnect(&lab, followers);
     let Some(id) = lab.start(leader, b"20") else {
-        fail!("accepts commands", "leader n{leader} refused a command");
+        fail!(NoProgress::AcceptsCommands, "leader n{leader} refused a command");
     };
-    ensure!(id.index.get() == 2, "index", "got {}, not 2", id.index);
+    ensure!(id.index.get() == 2, Rule::Index, "got {}, not 2", id.index);
     lab.sleep_ms(2_000).await;
     lab.demand_uncommitted(2)?;
 
@@ -149,9 +150,9 @@ async fn fail_no_agree_2b(lab: RaftLab) -> Outcome {
     // The new leader may be one of the three reconnected servers, which don't have entry 2.
     let leader = lab.check_one_leader().await?;
     let Some(id) = lab.start(leader, b"30") else {
-        fail!("accepts commands", "leader n{leader} refused a command");
+        fail!(NoProgress::AcceptsCommands, "leader n{leader} refused a command");
     };
-    ensure!((2..=3).contains(&id.index.get()), "index", "got {}, not 2 or 3", id.index);
+    ensure!((2..=3).contains(&id.index.get()), Rule::Index, "got {}, not 2 or 3", id.index);
     lab.one_number(1000, n, Retry::Yes).await?;
     Ok(())
 }
@@ -190,13 +191,13 @@ async fn concurrent_starts_2b(lab: RaftLab) -> Outcome {
         for number in 100..105_u64 {
             ensure!(
                 committed.contains(&number.to_string().into_bytes()),
-                "agreement",
+                NoProgress::Agreement,
                 "command {number} is missing, although the leader did not change"
             );
         }
         return Ok(());
     }
-    fail!("stable leader", "the term changed in each of five attempts")
+    fail!(NoProgress::StableLeader, "the term changed in each of five attempts")
 }
 
 async fn rejoin_2b(lab: RaftLab) -> Outcome {
@@ -263,7 +264,7 @@ async fn count_2b(lab: RaftLab) -> Outcome {
     let elected = lab.rpcs_handled();
     ensure!(
         (1..=30).contains(&elected),
-        "RPC count",
+        TooSlow::RpcCount,
         "{elected} RPCs to elect a leader, not 1 to 30"
     );
 
@@ -282,7 +283,7 @@ async fn count_2b(lab: RaftLab) -> Outcome {
                     let expected = first.index.get() + i;
                     ensure!(
                         id.index.get() == expected,
-                        "index",
+                        Rule::Index,
                         "got {}, not {expected}",
                         id.index
                     );
@@ -297,7 +298,7 @@ async fn count_2b(lab: RaftLab) -> Outcome {
                 None => continue 'attempts,
                 Some(there) => ensure!(
                     there == *command,
-                    "agreement",
+                    NoProgress::Agreement,
                     "the command at index {index} isn't the one that the leader put there"
                 ),
             }
@@ -307,11 +308,15 @@ async fn count_2b(lab: RaftLab) -> Outcome {
             continue;
         }
         let agreement = after - before;
-        ensure!(agreement <= 42, "RPC count", "{agreement} RPCs for twelve commands, more than 42");
+        ensure!(
+            agreement <= 42,
+            TooSlow::RpcCount,
+            "{agreement} RPCs for twelve commands, more than 42"
+        );
         lab.sleep_ms(1_000).await;
         let idle = lab.rpcs_handled() - after;
-        ensure!(idle <= 60, "RPC count", "{idle} RPCs in an idle second, more than 60");
+        ensure!(idle <= 60, TooSlow::RpcCount, "{idle} RPCs in an idle second, more than 60");
         return Ok(());
     }
-    fail!("stable leader", "the term changed in each of five attempts")
+    fail!(NoProgress::StableLeader, "the term changed in each of five attempts")
 }

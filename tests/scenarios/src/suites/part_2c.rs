@@ -2,6 +2,7 @@
 
 use super::background::{Background, check_kept, revive_all};
 use super::scenarios;
+use harness::property::NoProgress;
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::Network;
@@ -164,7 +165,12 @@ async fn unreliable_agree_2c(lab: RaftLab) -> Outcome {
         lab.one_number(round, 1, Retry::Yes).await?;
     }
     lab.set_network(Network::reliable());
-    ensure!(background.len() == 196, "script", "{} background agreements", background.len());
+    ensure!(
+        background.len() == 196,
+        NoProgress::Script,
+        "{} background agreements",
+        background.len()
+    );
     for agreement in background {
         agreement.await?;
     }

@@ -3,6 +3,7 @@
 
 use super::background::agree_on;
 use super::scenarios;
+use harness::property::Rule;
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::{NodeId, Persister};
@@ -67,7 +68,7 @@ fn check_state_size(lab: &RaftLab) -> Outcome {
         };
         ensure!(
             entries <= MAX_ENTRIES,
-            "state size",
+            Rule::StateSize,
             "{id} keeps {entries} entries, more than {MAX_ENTRIES}"
         );
         // A Raft that stores its log as part of its state uses its own codec, so it gets the limit
@@ -76,7 +77,7 @@ fn check_state_size(lab: &RaftLab) -> Outcome {
         let bytes = disk.raft_state_bytes();
         ensure!(
             bytes < limit,
-            "state size",
+            Rule::StateSize,
             "{id} keeps {bytes} bytes of Raft state, not less than {limit}"
         );
     }
@@ -121,7 +122,7 @@ async fn install(lab: RaftLab, absence: Absence) -> Outcome {
     let installed = lab.cluster().snapshots_installed();
     ensure!(
         installed > 0 || absence == Absence::None,
-        "snapshot installed",
+        Rule::SnapshotInstalled,
         "a server missed more entries than the others may keep, but got no snapshot"
     );
     Ok(())
@@ -135,7 +136,7 @@ async fn snapshot_all_crash_2d(lab: RaftLab) -> Outcome {
         let before = lab.one_random(n, Retry::Yes).await?;
         restart_all(&lab);
         let after = lab.one_random(n, Retry::Yes).await?;
-        ensure!(after > before, "index", "{after} after the restart, {before} before");
+        ensure!(after > before, Rule::Index, "{after} after the restart, {before} before");
     }
     Ok(())
 }
@@ -153,7 +154,7 @@ async fn snapshot_init_2d(lab: RaftLab) -> Outcome {
     let snapshots = lab.cluster().snapshots_restored();
     ensure!(
         snapshots >= 2 * n as u64,
-        "snapshot restored",
+        Rule::SnapshotRestored,
         "{n} servers restarted twice, but restored only {snapshots} snapshots"
     );
     Ok(())

@@ -4,6 +4,7 @@ use super::background::concurrently;
 use super::generic::{Load, check_appends, generic, speed, token};
 use super::scenarios;
 use harness::kv_cluster::{ELECTION_MS, KvCluster, KvLab};
+use harness::property::{NoProgress, Unsafe};
 use harness::{Outcome, ensure};
 
 scenarios! { "3a" names_3a, KvCluster;
@@ -112,7 +113,7 @@ async fn one_partition_3a(lab: KvLab) -> Outcome {
     let unfinished = |when: &str| {
         ensure!(
             finished().is_empty(),
-            "no progress in a minority",
+            Unsafe::NoProgressInAMinority,
             "{} in a minority completed {when}",
             finished().join(" and ")
         );
@@ -132,7 +133,7 @@ async fn one_partition_3a(lab: KvLab) -> Outcome {
     lab.poll(100, 3_000, || finished().len() == 2).await;
     ensure!(
         finished().len() == 2,
-        "progress",
+        NoProgress::Progress,
         "3 s after the partition, only {:?} of a put and a get have completed",
         finished()
     );
@@ -140,7 +141,7 @@ async fn one_partition_3a(lab: KvLab) -> Outcome {
     let value = get.await;
     ensure!(
         ["14", "15", "16"].contains(&value.as_str()),
-        "get",
+        Unsafe::Get,
         "the get that waited for the end of the partition read {value:?}"
     );
     lab.check(checker, "1", "15").await?;

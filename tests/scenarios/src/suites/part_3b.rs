@@ -3,6 +3,7 @@
 use super::generic::{Load, check_snapshot_size, generic, speed};
 use super::scenarios;
 use harness::kv_cluster::{ELECTION_MS, KvCluster, KvLab};
+use harness::property::Rule;
 use harness::{Outcome, ensure};
 
 scenarios! { "3b" names_3b, KvCluster;
@@ -73,7 +74,7 @@ async fn snapshot_rpc_3b(lab: KvLab) -> Outcome {
     // The Go suite doesn't check whether server 2 got a snapshot.
     let has_installed = lab.cluster().monitor().snapshots_installed() > 0;
     let may_have = has_installed || !lab.cluster().shows_raft();
-    ensure!(may_have, "snapshot installed", "server 2 caught up without a snapshot");
+    ensure!(may_have, Rule::SnapshotInstalled, "server 2 caught up without a snapshot");
     // Server 0 is cut off. Of the other two, only server 2 has the latest entries, so it must lead.
     lab.partition(&[vec![1, 2], vec![0]]);
     let f = lab.client_of(&[1, 2]);

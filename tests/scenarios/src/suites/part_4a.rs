@@ -3,6 +3,7 @@
 use super::background::{concurrently, outlast, prevent_leaders};
 use super::scenarios;
 use harness::kv_cluster::ELECTION_MS;
+use harness::property::{NoProgress, Rule, Unsafe};
 use harness::shard_cluster::{Admin, ShardCluster, ShardLab, fewest_moves};
 use harness::{Outcome, ensure, fail};
 use labrpc::NodeId;
@@ -37,12 +38,12 @@ async fn check(lab: &ShardLab, admin: Admin, gids: &[u64]) -> Outcome<Config> {
     let config = lab.query(admin, None).await?;
     let expected: BTreeSet<Gid> = gids.iter().map(|&gid| Gid::new(gid)).collect();
     let there: BTreeSet<Gid> = config.groups.keys().copied().collect();
-    ensure!(there == expected, "groups", "the groups are {there:?}, not {expected:?}");
+    ensure!(there == expected, Unsafe::Groups, "the groups are {there:?}, not {expected:?}");
     for shard in config.all_shards() {
         let owner = config.owner(shard);
         ensure!(
             owner.map_or(gids.is_empty(), |gid| expected.contains(&gid)),
-            "shards assigned",
+            Rule::ShardsAssigned,
             "{shard} belongs to {owner:?} in {config:?}"
         );
     }
@@ -56,7 +57,7 @@ pub(super) fn check_balance(config: &Config) -> Outcome {
     let (least, most) = (loads().min().unwrap_or_default(), loads().max().unwrap_or_default());
     ensure!(
         most <= least + 1,
-        "balance",
+        Rule::Balance,
         "groups have from {least} to {most} shards in {config:?}"
     );
     Ok(())
@@ -66,7 +67,7 @@ fn has_servers(config: &Config, gid: u64, numbers: &[u16]) -> Outcome {
     let there = config.groups.get(&Gid::new(gid));
     ensure!(
         there == Some(&servers(numbers)),
-        "servers",
+        Unsafe::Servers,
         "group {gid} has {there:?}, not {:?}",
         servers(numbers)
     );
@@ -84,7 +85,7 @@ fn check_minimal(before: &Config, after: &Config) -> Outcome {
         };
         ensure!(
             from == to || !(stays(from) && stays(to)),
-            "minimal transfers",
+            Rule::MinimalTransfers,
             "{shard} moved from {from:?} to {to:?}, although both groups stayed: {before:?} became \
              {after:?}"
         );
@@ -98,7 +99,7 @@ pub(super) fn check_fewest_moves(before: &Config, after: &Config) -> Outcome {
     let least = fewest_moves(&before.shards, after.groups.keys().copied());
     ensure!(
         moved == least,
-        "minimal transfers",
+        Rule::MinimalTransfers,
         "{moved} shards moved, but {least} are enough: {before:?} became {after:?}"
     );
     Ok(())
@@ -132,7 +133,11 @@ async fn basic_4a(lab: ShardLab) -> Outcome {
         lab.crash(server);
         for config in &past {
             let again = lab.query(admin, Some(config.num)).await?;
-            ensure!(is_same(&again, config), "past configurations", "{config:?} became {again:?}");
+            ensure!(
+                is_same(&again, config),
+                Unsafe::PastConfigurations,
+                "{config:?} became {again:?}"
+            );
         }
         lab.restart(server);
     }
@@ -171,17 +176,17 @@ async fn invalid_requests(lab: &ShardLab, admin: Admin) -> Outcome {
         let reply = lab.ask(admin, op.clone()).await;
         ensure!(
             matches!(reply, Reply::Invalid(_)),
-            "invalid request",
+            Rule::InvalidRequest,
             "the reply to {op:?} is {reply:?}"
         );
     }
     let after = lab.query(admin, None).await?;
-    ensure!(is_same(&before, &after), "invalid request", "{before:?} became {after:?}");
+    ensure!(is_same(&before, &after), Rule::InvalidRequest, "{before:?} became {after:?}");
     let far = Some(ConfigNum::new(before.num.get() + 999));
     let future = lab.query(admin, far).await?;
     ensure!(
         is_same(&future, &before),
-        "future configurations",
+        Rule::FutureConfigurations,
         "a query for {far:?} returned {future:?}, not the latest configuration {before:?}"
     );
     Ok(())
@@ -202,7 +207,7 @@ async fn moves(lab: &ShardLab, admin: Admin) -> Outcome {
             let after = lab.query(admin, None).await?;
             ensure!(
                 is_same(&after, &expected),
-                "move",
+                Rule::Move,
                 "moving {shard} to group {target} led to {after:?} instead of {expected:?}"
             );
         }
@@ -261,7 +266,7 @@ async fn same_on_all_servers(lab: &ShardLab, admin: Admin) -> Outcome {
     for _ in 0..2 {
         let masters = lab.masters();
         let Some(leader) = lab.leader_of(&masters) else {
-            fail!("one leader", "no server of the master leads");
+            fail!(NoProgress::OneLeader, "no server of the master leads");
         };
         let before = lab.query(admin, None).await?;
         lab.crash(leader);
@@ -269,7 +274,7 @@ async fn same_on_all_servers(lab: &ShardLab, admin: Admin) -> Outcome {
         let after = lab.query(admin, None).await?;
         ensure!(
             is_same(&before, &after),
-            "same on all servers",
+            Unsafe::SameOnAllServers,
             "{leader} had {before:?}, but the next leader has {after:?}"
         );
         lab.restart(leader);
@@ -282,7 +287,7 @@ async fn same_on_all_servers(lab: &ShardLab, admin: Admin) -> Outcome {
     let after = query.await?;
     ensure!(
         is_same(&before, &after),
-        "same on all servers",
+        Unsafe::SameOnAllServers,
         "the master had {before:?}, but after a restart it has {after:?}"
     );
     Ok(())

@@ -4,6 +4,7 @@ mod three_groups;
 
 use super::background::Background;
 use super::scenarios;
+use harness::property::{NoProgress, Rule};
 use harness::shard_cluster::{ShardCluster, ShardLab};
 use harness::{Outcome, ensure};
 use labrpc::Network;
@@ -58,7 +59,7 @@ async fn start(
 fn check_half(served: usize) -> Outcome {
     ensure!(
         served == 5,
-        "half of the shards",
+        NoProgress::HalfOfTheShards,
         "one of two groups serves {served} of ten keys, not 5"
     );
     Ok(())
@@ -305,7 +306,7 @@ async fn challenge1_delete_4b(lab: ShardLab) -> Outcome {
     let (bytes, most) = (lab.bytes_kept(), most_bytes(KEYS, LENGTH));
     ensure!(
         bytes <= most,
-        "deletes moved shards",
+        Rule::DeletesMovedShards,
         "nine servers keep {bytes} bytes, more than {most}"
     );
     groups.check_all().await
@@ -333,7 +334,7 @@ async fn challenge2_unaffected_4b(lab: ShardLab) -> Outcome {
     let groups = start(&lab, &[0], 10, 3).await?;
     groups.join(&[1]).await?;
     let owned = groups.keys_of(1).await?;
-    ensure!(owned.len() == 5, "balance", "the second of two groups has {} shards", owned.len());
+    ensure!(owned.len() == 5, Rule::Balance, "the second of two groups has {} shards", owned.len());
     lab.sleep_ms(1_000).await;
     // A new client gets the latest configuration, so its puts complete only after the shards have
     // arrived.
@@ -354,7 +355,7 @@ async fn challenge2_partial_4b(lab: ShardLab) -> Outcome {
     lab.sleep_ms(1_000).await;
     groups.put_all().await;
     let owned = groups.keys_of(2).await?;
-    ensure!(owned.len() >= 3, "balance", "the last of three groups has {} shards", owned.len());
+    ensure!(owned.len() >= 3, Rule::Balance, "the last of three groups has {} shards", owned.len());
     groups.crash(&[0]);
     groups.leave(&[0, 2]).await?;
     lab.sleep_ms(1_000).await;

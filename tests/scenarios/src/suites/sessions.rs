@@ -8,6 +8,7 @@ pub(super) mod target;
 
 use super::background::set_links;
 use harness::kv_cluster::{Client, KvTestbed};
+use harness::property::NoProgress;
 use harness::run::Testbed;
 use harness::script::{Script, Task};
 use harness::{Outcome, fail};
@@ -68,7 +69,7 @@ impl<C: KvTestbed> Store<C> {
             }
             self.lab.sleep_ms(100).await;
         }
-        fail!("progress", "key {key} still lacks {token:?} after 100 reads in 10 s")
+        fail!(NoProgress::Progress, "key {key} still lacks {token:?} after 100 reads in 10 s")
     }
 
     /// Writes more than a Raft state may hold to the shard of `key`, so that snapshots cover all

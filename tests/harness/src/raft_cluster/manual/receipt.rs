@@ -2,6 +2,7 @@
 //! the message's contents.
 
 use super::Sent;
+use crate::property::{NoProgress, Unsafe};
 use crate::raft_cluster::RaftLab;
 use crate::script::ServerId;
 use crate::{Outcome, ensure, fail};
@@ -42,7 +43,7 @@ pub(super) fn check(sent: &Sent, before: &Receiver, after: &Receiver) -> Outcome
         if is_request { sent.sender.is_leader } else { sent.answers == Some(old.term) };
     ensure!(
         new.term >= term || !must_adopt,
-        "later term",
+        NoProgress::LaterTerm,
         "{to} got a message that {from} sent in {term}, but stays in {}",
         new.term
     );
@@ -50,7 +51,7 @@ pub(super) fn check(sent: &Sent, before: &Receiver, after: &Receiver) -> Outcome
     let has_leaders_log = old.last.term == new.term;
     ensure!(
         !has_leaders_log || new.last >= old.last,
-        "follower keeps entries",
+        Unsafe::FollowerKeepsEntries,
         "a message of {from} shortened the log of {to} from {} to {}, although no entry conflicts. \
          The leader may count on these entries",
         old.last,
@@ -60,7 +61,7 @@ pub(super) fn check(sent: &Sent, before: &Receiver, after: &Receiver) -> Outcome
     if is_request && !sent.sender.is_leader && !had_voted && after.voted_for == Some(from) {
         ensure!(
             sent.sender.last >= old.last,
-            "election restriction",
+            Unsafe::ElectionRestriction,
             "{to} voted for {from}, whose log ended at {}, although its own log ends at {}",
             sent.sender.last,
             old.last

@@ -3,6 +3,7 @@
 use super::crashes;
 use super::state::State;
 use crate::node::Node;
+use crate::property::Unsafe;
 use crate::simulation::StepObserver;
 use crate::{Outcome, ensure};
 use labrpc::{NodeId, World};
@@ -35,7 +36,7 @@ impl StepChecker {
             let is_needed = self.committed.get(&entry).is_some_and(|it| *it <= after.status.term);
             ensure!(
                 !is_needed,
-                "follower keeps entries",
+                Unsafe::FollowerKeepsEntries,
                 "{id} removed entry {entry}, which is committed. Remove only the entry that \
                  conflicts with the leader's, and those after it"
             );

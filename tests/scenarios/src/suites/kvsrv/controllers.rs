@@ -4,6 +4,7 @@ use super::moves::SMALL;
 use super::sharded::{CHANGE, Sharded, try_change};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
+use harness::property::NoProgress;
 use harness::{Outcome, ensure};
 
 scenarios! { "controllers" names_controllers, KvsrvCluster;
@@ -45,7 +46,11 @@ async fn concurrent(lab: KvsrvLab, rounds: u64) -> Outcome {
         }
         // The controller that has won has returned, so its change is complete.
         let config = lab.controller().query().await?;
-        ensure!(config.num > store.config.num, "progress", "none of four controllers has won");
+        ensure!(
+            config.num > store.config.num,
+            NoProgress::Progress,
+            "none of four controllers has won"
+        );
         store.config = config;
         store.check_keys().await?;
     }

@@ -2,6 +2,7 @@
 
 use crate::suites::background::{Background, outlast_timeouts, set_links};
 use harness::kvsrv_cluster::{Client, KvsrvLab};
+use harness::property::{NoProgress, TooSlow, Unsafe};
 use harness::{Outcome, ensure, fail};
 use kvsrv::{Op, Reply};
 use labrpc::NodeId;
@@ -54,7 +55,7 @@ impl<T: 'static> Workers<T> {
         while let running @ 1.. = self.0.still_running() {
             ensure!(
                 lab.poll(10, LAST_OPERATIONS * 1_000, || self.0.still_running() < running).await,
-                "progress",
+                NoProgress::Progress,
                 "the clients were told to stop, but for {LAST_OPERATIONS} s, none of the remaining {running} has"
             );
         }
@@ -95,7 +96,9 @@ pub async fn compete(
             Reply::Ok => puts.ok += 1,
             Reply::Maybe => puts.maybe += 1,
             Reply::WrongVersion => {}
-            other => fail!("reply", "a put of key {key} with version {version} returned {other:?}"),
+            other => {
+                fail!(Unsafe::Reply, "a put of key {key} with version {version} returned {other:?}")
+            }
         }
     }
     Ok(puts)
@@ -126,7 +129,7 @@ pub async fn use_lock(
     while pace.goes_on(&lab).await {
         lock.acquire().await;
         if let Some(other) = holder.replace(Some(me)) {
-            fail!("mutual exclusion", "{me} has acquired the lock, which {other} holds");
+            fail!(Unsafe::MutualExclusion, "{me} has acquired the lock, which {other} holds");
         }
         // The Go tests hold it for 10 ms, which is over before the repeated release of the last holder arrives.
         lab.sleep_between(10..if lab.chance(1, 3) { 500 } else { 11 }).await;
@@ -139,7 +142,11 @@ pub async fn use_lock(
 
 /// Fails if fewer than `least` of something were done.
 pub(super) fn check_speed(done: u64, least: u64, what: &str) -> Outcome {
-    ensure!(done >= least, "speed", "there were only {done} {what}; at least {least} are expected");
+    ensure!(
+        done >= least,
+        TooSlow::Speed,
+        "there were only {done} {what}; at least {least} are expected"
+    );
     Ok(())
 }
 

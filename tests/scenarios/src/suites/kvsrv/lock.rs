@@ -4,6 +4,7 @@ use super::load::{Holder, LAST_OPERATIONS, Workers, check_speed, use_lock};
 use crate::suites::background::outlast;
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
+use harness::property::Unsafe;
 use harness::{Outcome, ensure};
 use std::rc::Rc;
 
@@ -41,7 +42,7 @@ async fn check_exclusion(lab: &KvsrvLab, name: &str, waits_long: bool) -> Outcom
     } else {
         lab.sleep_ms(1_000).await;
     }
-    ensure!(!waiting.is_finished(), "mutual exclusion", "two clients hold the lock {name:?}");
+    ensure!(!waiting.is_finished(), Unsafe::MutualExclusion, "two clients hold the lock {name:?}");
     lab.within(LAST_OPERATIONS, "a release", lab.spawn(async move { first.release().await }))
         .await?;
     lab.within(LAST_OPERATIONS, "the acquisition of a released lock", waiting).await

@@ -3,6 +3,7 @@
 use super::sharded::{CHANGE, LARGE, Sharded};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
+use harness::property::Rule;
 use harness::{Outcome, ensure};
 use kvsrv::shards::{Config, FIRST_GROUP, Gid, SHARDS, all_shards};
 use kvsrv::{Op, Reply};
@@ -57,13 +58,13 @@ async fn config_moves(lab: KvsrvLab) -> Outcome {
         let least = SHARDS / next.groups.len();
         ensure!(
             next.groups.keys().all(|gid| (least..=least + 1).contains(&share(gid))),
-            "balance",
+            Rule::Balance,
             "\"{next}\" isn't balanced"
         );
         let stays = |it| config.owner(it) == next.owner(it);
         ensure!(
             all_shards().all(|it| stays(it) || [config.owner(it), next.owner(it)].contains(&gid)),
-            "fewest moves",
+            Rule::FewestMoves,
             "from \"{config}\" to \"{next}\", a shard moves between groups that stay"
         );
         config = next;

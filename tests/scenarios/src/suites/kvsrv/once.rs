@@ -6,6 +6,7 @@ use crate::suites::background::{outlast_timeouts, set_links};
 use crate::suites::generic::{check_appends, token};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
+use harness::property::Rule;
 use harness::{Outcome, ensure};
 use std::rc::Rc;
 
@@ -86,7 +87,7 @@ fn check_memory(lab: &KvsrvLab, most: usize, after: &str) -> Outcome {
     let bytes = lab.reload();
     ensure!(
         bytes <= most,
-        "memory",
+        Rule::Memory,
         "the server keeps {bytes} bytes after {after}; the most is {most}"
     );
     Ok(())

@@ -8,6 +8,7 @@ use crate::suites::generic::{Load, check_latency};
 use crate::suites::scenarios;
 use harness::kv_cluster::ELECTION_MS;
 use harness::kvsrv_cluster::{Client, KvsrvCluster, KvsrvLab};
+use harness::property::Unsafe;
 use harness::{Outcome, ensure};
 use kvsrv::{Op, Reply};
 use labrpc::{Chance, NodeId};
@@ -85,13 +86,13 @@ pub(super) async fn generic(lab: KvsrvLab, load: Load) -> Outcome {
     }
     ensure!(
         (ok..=ok + maybe).contains(&versions),
-        "exactly once",
+        Unsafe::ExactlyOnce,
         "{versions} puts have taken effect, of {ok} with `Ok` and {maybe} with `Maybe`"
     );
     let has_faults = !is_reliable || load.crash || load.partitions;
     ensure!(
         has_faults || versions == ok,
-        "exactly once",
+        Unsafe::ExactlyOnce,
         "{ok} puts returned `Ok` and {maybe} `Maybe`, but {versions} have taken effect"
     );
     check_speed(versions, if has_faults { 1 } else { 10 }, "puts")?;
@@ -141,7 +142,7 @@ async fn one_partition_replicas(lab: KvsrvLab) -> Outcome {
     lab.sleep_ms(1_000).await;
     inside.write("k", "16", 2).await?;
     for (name, task) in [("put", &put), ("get", &get)] {
-        ensure!(!task.is_finished(), "no progress in a minority", "a {name} has completed there");
+        ensure!(!task.is_finished(), Unsafe::NoProgressInAMinority, "a {name} has completed there");
     }
     lab.end_faults(labrpc::Network::reliable());
     // The history shows whether their replies are right.
@@ -155,7 +156,7 @@ async fn one_partition_replicas(lab: KvsrvLab) -> Outcome {
     outlast(&lab, checker.id).await;
     ensure!(
         !put.is_finished(),
-        "no progress in a minority",
+        Unsafe::NoProgressInAMinority,
         "a put has returned while no server led"
     );
     lab.world(labrpc::World::heal);

@@ -6,6 +6,7 @@ use crate::suites::scenarios;
 use crate::suites::sessions::connect;
 use crate::suites::sessions::target::{STOPPED, Target};
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
+use harness::property::NoProgress;
 use harness::{Outcome, ensure};
 
 scenarios! { "replicasx" names_replicasx, KvsrvCluster;
@@ -57,7 +58,7 @@ async fn deposed_leader_replicasx(lab: KvsrvLab) -> Outcome {
         connect(&lab, &[old.id], &new.others, false);
         ensure!(
             !is_deposed || lab.poll(10, 1_100, || replies() > before).await,
-            "submit returns",
+            NoProgress::SubmitReturns,
             "{} has lost its leadership, but hasn't finished its ticket within a second",
             old.id
         );

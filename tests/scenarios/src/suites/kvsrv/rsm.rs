@@ -2,6 +2,7 @@
 
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab, Submitter};
+use harness::property::{NoProgress, Rule, Unsafe};
 use harness::script::Task;
 use harness::{Outcome, ensure};
 use kvsrv::{Submitted, WrongLeader};
@@ -30,7 +31,7 @@ scenarios! { "rsm" names_rsm, KvsrvCluster;
 async fn count(client: &mut Submitter, from: u64, increments: u64) -> Outcome {
     for expected in from + 1..=from + increments {
         let value = client.increment().await?;
-        ensure!(value == expected, "exactly once", "increment {expected} returned {value}");
+        ensure!(value == expected, Unsafe::ExactlyOnce, "increment {expected} returned {value}");
     }
     Ok(())
 }
@@ -75,7 +76,7 @@ async fn basic_rsm(lab: KvsrvLab) -> Outcome {
     let result = client.submit(follower, 500).await?;
     ensure!(
         result == Some(Err(WrongLeader)),
-        "submit returns",
+        NoProgress::SubmitReturns,
         "the follower {follower} must finish an operation with `WrongLeader`, but the result is {result:?}"
     );
     lab.check_disks()
@@ -87,12 +88,12 @@ async fn concurrent_rsm(lab: KvsrvLab) -> Outcome {
         let result = task.await?;
         ensure!(
             matches!(result, Some(Ok(_))),
-            "submit returns",
+            NoProgress::SubmitReturns,
             "nothing has failed, but the result of an increment at the leader {leader} is {result:?}"
         );
     }
     let value = lab.check_counters(&lab.servers()).await?;
-    ensure!(value == 50, "exactly once", "the counter is {value} after 50 increments");
+    ensure!(value == 50, Unsafe::ExactlyOnce, "the counter is {value} after 50 increments");
     Ok(())
 }
 
@@ -120,7 +121,7 @@ async fn leader_partition_rsm(lab: KvsrvLab) -> Outcome {
         let result = lab.within(3, "an increment at a deposed leader", task).await??;
         ensure!(
             result == Some(Err(WrongLeader)),
-            "own result",
+            Unsafe::OwnResult,
             "an increment at {leader} was never committed, but its result is {result:?}"
         );
     }
@@ -145,7 +146,7 @@ async fn shutdown_rsm(lab: KvsrvLab) -> Outcome {
         task.await?;
     }
     let value = lab.submitter().increment().await?;
-    ensure!(value <= 101, "exactly once", "the counter is {value} after 101 increments");
+    ensure!(value <= 101, Unsafe::ExactlyOnce, "the counter is {value} after 101 increments");
     lab.check_counters(&lab.servers()).await.map(drop)
 }
 
@@ -158,7 +159,11 @@ async fn restart_submit_rsm(lab: KvsrvLab) -> Outcome {
         }
         let value = lab.check_counters(&lab.servers()).await?;
         let expected = 5 * (life + 1);
-        ensure!(value == expected, "exactly once", "the counter is {value} instead of {expected}");
+        ensure!(
+            value == expected,
+            Unsafe::ExactlyOnce,
+            "the counter is {value} instead of {expected}"
+        );
         restart_all(&lab).await;
     }
     Ok(())
@@ -173,9 +178,13 @@ async fn snapshot_rsm(lab: KvsrvLab) -> Outcome {
     lab.check_counters(&lab.servers()).await?;
     let installed = lab.simulation().cluster(0).snapshots_installed();
     let (log, snapshot) = lab.largest_on_disk();
-    ensure!(snapshot > 0, "snapshot taken", "no server has a snapshot after 200 increments");
-    ensure!(log <= 2_000, "state size", "a Raft state has {log} bytes, more than twice the limit");
-    ensure!(installed > 0, "snapshot installed", "the old leader caught up without a snapshot");
+    ensure!(snapshot > 0, Rule::SnapshotTaken, "no server has a snapshot after 200 increments");
+    ensure!(
+        log <= 2_000,
+        Rule::StateSize,
+        "a Raft state has {log} bytes, more than twice the limit"
+    );
+    ensure!(installed > 0, Rule::SnapshotInstalled, "the old leader caught up without a snapshot");
     restart_all(&lab).await;
     lab.submitter().increment().await?;
     lab.check_counters(&lab.servers()).await.map(drop)

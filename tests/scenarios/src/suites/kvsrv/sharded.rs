@@ -2,6 +2,7 @@
 
 use super::load::{Puts, Workers, competitors};
 use harness::kvsrv_cluster::{Client, ControllerHandle, KvsrvLab};
+use harness::property::{NoProgress, Rule, Unsafe};
 use harness::script::Task;
 use harness::{Outcome, ensure};
 use kvsrv::Reply;
@@ -81,7 +82,7 @@ impl Sharded {
             let (value, version) = (self.value(key, self.version), self.version);
             ensure!(
                 reply == GroupReply::Client(Reply::Value { value, version }),
-                "one owner",
+                Unsafe::OneOwner,
                 "{gid} owns key {key}, which has version {version}, but answers {reply:?}"
             );
         }
@@ -101,7 +102,7 @@ impl Sharded {
         let after = self.size().await;
         ensure!(
             after < before + LARGE,
-            "shard deleted",
+            Rule::ShardDeleted,
             "the states of all groups had {before} bytes, and after a move they have {after}"
         );
         Ok(())
@@ -123,7 +124,7 @@ impl Sharded {
         let found = self.lab.controller().query().await?;
         ensure!(
             found == config,
-            "configurations",
+            Unsafe::Configurations,
             "the configuration is \"{found}\" instead of \"{config}\""
         );
         self.config = config;
@@ -165,7 +166,11 @@ impl Sharded {
         let others = self.read(&lab.client(), |shard| !is_down(shard));
         lab.within(CHANGE, "a get of each key of the groups that are up", others).await??;
         lab.sleep_ms(300).await;
-        ensure!(!own.is_finished(), "one owner", "the keys of {gid} were read while it was down");
+        ensure!(
+            !own.is_finished(),
+            Unsafe::OneOwner,
+            "the keys of {gid} were read while it was down"
+        );
         lab.switch_on(&lab.group(gid));
         lab.within(CHANGE, "a get of each key of a group that is back", own).await?
     }
@@ -179,7 +184,11 @@ impl Sharded {
         let has_begun =
             || servers.iter().any(|&server| lab.simulation().world().links().sent(id, server) > 0);
         let has_begun = lab.poll(1, CHANGE * 1_000, has_begun).await;
-        ensure!(has_begun, "progress", "the controller {id} has asked no group to move a shard");
+        ensure!(
+            has_begun,
+            NoProgress::Progress,
+            "the controller {id} has asked no group to move a shard"
+        );
         lab.sleep_between(0..400).await;
         let receivers = [servers, vec![lab.single()]].concat();
         lab.world(|world| receivers.iter().for_each(|&to| world.clog(id, to)));

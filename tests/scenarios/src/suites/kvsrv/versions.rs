@@ -3,6 +3,7 @@
 use super::load::{Puts, check_repeated_puts, check_replies, check_speed, competitors, keys};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
+use harness::property::{Rule, Unsafe};
 use harness::{Outcome, ensure};
 use kvsrv::{Op, Reply};
 
@@ -26,9 +27,17 @@ async fn put_concurrent_versions(lab: KvsrvLab) -> Outcome {
     lab.sleep_ms(1_000).await;
     let puts = clients.stop(&lab).await?;
     let Puts { ok, maybe } = Puts::sum(&puts);
-    ensure!(maybe == 0, "reply", "{maybe} puts returned `Maybe`, although no message was lost");
+    ensure!(
+        maybe == 0,
+        Unsafe::Reply,
+        "{maybe} puts returned `Maybe`, although no message was lost"
+    );
     let version = lab.client().version("k0").await?;
-    ensure!(version == ok, "exactly once", "{ok} puts succeeded, but the version is {version}");
+    ensure!(
+        version == ok,
+        Unsafe::ExactlyOnce,
+        "{ok} puts succeeded, but the version is {version}"
+    );
     check_speed(ok, 10, "puts in a second")
 }
 
@@ -41,7 +50,11 @@ async fn mem_put_many_clients_versions(lab: KvsrvLab) -> Outcome {
         lab.client().expect(Op::put("k", &value, version), Reply::Ok).await?;
     }
     let more = lab.reload().saturating_sub(before) as u64;
-    ensure!(more < CLIENTS, "memory", "{CLIENTS} clients have made the server {more} bytes larger");
+    ensure!(
+        more < CLIENTS,
+        Rule::Memory,
+        "{CLIENTS} clients have made the server {more} bytes larger"
+    );
     first.check("k", &value, CLIENTS + 1).await
 }
 

@@ -1,6 +1,7 @@
 //! A cluster whose links and elections the scenario controls.
 
 use crate::suites::background::connect;
+use harness::property::{NoProgress, Unsafe};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure, fail};
 use labrpc::{Chance, Network, NodeId};
@@ -99,7 +100,7 @@ impl ControlledCluster {
     /// and stay [slowed down](Self::slow_down) until links change.
     pub async fn elect(&self, leader: usize, voters: &[usize]) -> Outcome<Term> {
         if !self.try_elect(leader, voters).await {
-            fail!("election", "n{leader} did not get the votes of {voters:?} in 20 s");
+            fail!(NoProgress::Election, "n{leader} did not get the votes of {voters:?} in 20 s");
         }
         Ok(self.status_of(leader).term)
     }
@@ -117,7 +118,11 @@ impl ControlledCluster {
     pub async fn elect_unopposed(&self, leader: usize, voters: &[usize]) -> Outcome {
         let others: Vec<_> = (0..self.lab.servers()).filter(|&server| server != leader).collect();
         let has_won = self.try_elect_while_slow(leader, voters, &others).await;
-        ensure!(has_won, "election", "n{leader} did not get the votes of {voters:?} in 20 s");
+        ensure!(
+            has_won,
+            NoProgress::Election,
+            "n{leader} did not get the votes of {voters:?} in 20 s"
+        );
         Ok(())
     }
 
@@ -150,7 +155,7 @@ impl ControlledCluster {
     pub fn propose(&self, leader: usize, command: &str) -> Outcome<Index> {
         match self.lab.start(leader, command.as_bytes()) {
             Some(id) => Ok(id.index),
-            None => fail!("accepts commands", "leader n{leader} refused {command}"),
+            None => fail!(NoProgress::AcceptsCommands, "leader n{leader} refused {command}"),
         }
     }
 
@@ -169,13 +174,17 @@ impl ControlledCluster {
         if self.lab.poll(10, 5_000, || last().index == index).await {
             return Ok(());
         }
-        fail!("replication", "the log of n{server} ends at {} after 5 s, not at {index}", last())
+        fail!(
+            NoProgress::Replication,
+            "the log of n{server} ends at {} after 5 s, not at {index}",
+            last()
+        )
     }
 
     /// Waits until `has_occurred` returns true. Fails after 10 s, and names the missing `event`.
     pub async fn wait_until(&self, event: &str, has_occurred: impl FnMut() -> bool) -> Outcome {
         let is_in_time = self.lab.poll(10, 10_000, has_occurred).await;
-        ensure!(is_in_time, "progress", "this did not happen within 10 s: {event}");
+        ensure!(is_in_time, NoProgress::Progress, "this did not happen within 10 s: {event}");
         Ok(())
     }
 
@@ -186,7 +195,7 @@ impl ControlledCluster {
             if let Some(status) = self.lab.status(server) {
                 ensure!(
                     status.commit.get() <= index,
-                    "commit rule",
+                    Unsafe::CommitRule,
                     "n{server} has committed entry {}, but {why}",
                     status.commit
                 );

@@ -2,6 +2,7 @@
 
 use super::controlled::{ControlledCluster, id, twice};
 use crate::suites::background::agree_on;
+use harness::property::{NoProgress, Unsafe};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::{Chance, CrashPoint, Network};
@@ -59,11 +60,11 @@ pub(super) async fn ask_for_two_votes(
         lab.sleep_ms(20).await;
         let [a, b] = [0, 1].map(|server| cluster.status_of(server));
         let both_lead = a.is_leader && b.is_leader && a.term == b.term;
-        ensure!(!both_lead, "election safety", "n0 and n1 both lead {}", a.term);
+        ensure!(!both_lead, Unsafe::ElectionSafety, "n0 and n1 both lead {}", a.term);
         lab.set_network(Network::reliable());
         cluster.reconnect_and_agree().await?;
     }
-    ensure!(tied_elections > 0, "script", "n0 and n1 never campaigned in the same term");
+    ensure!(tied_elections > 0, NoProgress::Script, "n0 and n1 never campaigned in the same term");
     Ok(())
 }
 
@@ -119,7 +120,7 @@ pub(super) async fn stale_votes_2x(lab: RaftLab) -> Outcome {
                 let own = cluster.status_of(0);
                 ensure!(
                     !(own.is_leader && Some(own.term) == rival),
-                    "election safety",
+                    Unsafe::ElectionSafety,
                     "n0 leads {} with votes of {campaigned}, but n1 leads it too",
                     own.term
                 );
@@ -129,7 +130,7 @@ pub(super) async fn stale_votes_2x(lab: RaftLab) -> Outcome {
         }
         cluster.reconnect_and_agree().await?;
     }
-    ensure!(late_votes > 0, "script", "n0 never campaigned in the term of n1");
+    ensure!(late_votes > 0, NoProgress::Script, "n0 never campaigned in the term of n1");
     Ok(())
 }
 
@@ -146,7 +147,11 @@ pub(super) async fn even_split_2x(lab: RaftLab) -> Outcome {
         lab.sleep_ms(2_000).await;
         for server in [at(2), at(3)] {
             let status = cluster.status_of(server);
-            ensure!(!status.is_leader, "majority", "n{server} leads with only two of four servers");
+            ensure!(
+                !status.is_leader,
+                Unsafe::Majority,
+                "n{server} leads with only two of four servers"
+            );
         }
         cluster.demand_commit_at_most(last, "two of four servers aren't a majority")?;
         cluster.reconnect_and_agree().await?;
@@ -166,9 +171,13 @@ pub(super) async fn one_way_2x(lab: RaftLab) -> Outcome {
         lab.sleep_ms(3_000).await;
         let status = lab.status(leader);
         let steps_down = status.is_some_and(|status| !status.is_leader);
-        ensure!(steps_down, "old leader steps down", "n{leader} still leads but reaches no server");
+        ensure!(
+            steps_down,
+            NoProgress::OldLeaderStepsDown,
+            "n{leader} still leads but reaches no server"
+        );
         let next = lab.check_one_leader().await?;
-        ensure!(next != leader, "one leader", "n{leader} leads but reaches no server");
+        ensure!(next != leader, NoProgress::OneLeader, "n{leader} leads but reaches no server");
         lab.one_random(n - 1, Retry::Yes).await?;
         lab.connect(leader);
     }
@@ -209,11 +218,15 @@ pub(super) async fn slow_network_2x(lab: RaftLab) -> Outcome {
         lab.disconnect(leader);
         lab.sleep_ms(4_000).await;
         let terms = highest().map_or(0, Term::get) - before;
-        ensure!(terms <= 9, "settled election", "{terms} terms in 4 s, more than 9");
+        ensure!(terms <= 9, NoProgress::SettledElection, "{terms} terms in 4 s, more than 9");
         lab.connect(leader);
         lab.one_random(n, Retry::Yes).await?;
     }
-    ensure!(lab.n_committed(first) == n, "agreement", "not all servers have entry {first}");
+    ensure!(
+        lab.n_committed(first) == n,
+        NoProgress::Agreement,
+        "not all servers have entry {first}"
+    );
     Ok(())
 }
 
@@ -227,7 +240,12 @@ pub(super) async fn vote_resets_timer_2x(lab: RaftLab) -> Outcome {
         let before = terms()[0].max(terms()[1]);
         let have_voted = || terms().iter().all(|&term| term > before);
         lab.poll(1, 5_000, have_voted).await;
-        ensure!(have_voted(), "election", "n1 and n2 are still in {:?} after 5 s", terms());
+        ensure!(
+            have_voted(),
+            NoProgress::Election,
+            "n1 and n2 are still in {:?} after 5 s",
+            terms()
+        );
         // The voter gets no heartbeats. It must still wait longer than a heartbeat interval before
         // it campaigns.
         cluster.connect_only(&[]);
@@ -235,7 +253,7 @@ pub(super) async fn vote_resets_timer_2x(lab: RaftLab) -> Outcome {
         lab.sleep_ms(120).await;
         ensure!(
             terms() == voted,
-            "timer reset on granting a vote",
+            NoProgress::TimerResetOnGrantingAVote,
             "n1 or n2 voted in {voted:?}, but campaigned within 120 ms: they are in {:?}",
             terms()
         );
@@ -255,7 +273,7 @@ pub(super) async fn outdated_candidate_2x(lab: RaftLab) -> Outcome {
         lab.world(|world| world.set_drift(id(4), 2_000_000));
         cluster.connect_only(&[(1, 2), (1, 3), (1, 4), (2, 3), (2, 4), (3, 4)]);
         let led = elects_one_of(&cluster, &[1, 2, 3]).await;
-        ensure!(led, "election", "the campaigns of n4 prevented an election for 5 s");
+        ensure!(led, NoProgress::Election, "the campaigns of n4 prevented an election for 5 s");
         lab.world(|world| world.set_drift(id(4), 0));
         cluster.reconnect_and_agree().await?;
     }
@@ -293,7 +311,7 @@ pub(super) async fn deaf_leader_2x(lab: RaftLab) -> Outcome {
         }
         ensure!(
             elects_one_of(&cluster, &[1, 2, 3]).await,
-            "election",
+            NoProgress::Election,
             "the heartbeats of n0, which leads an earlier term, prevented an election for 5 s"
         );
         // Now server 0 gets replies to its heartbeats, but no requests. The replies have a later term.
@@ -345,7 +363,7 @@ pub(super) async fn repeated_vote_2x(lab: RaftLab) -> Outcome {
         cluster.wait_until("n0 wins or campaigns again", decided).await?;
         ensure!(
             cluster.status_of(0).term == term,
-            "repeated vote",
+            NoProgress::RepeatedVote,
             "n1 voted for n0 in {term}, but didn't confirm that when n0 asked again"
         );
         lab.world(|world| world.set_link(id(0), id(1), None));
@@ -366,7 +384,7 @@ pub(super) async fn repeated_vote_2x(lab: RaftLab) -> Outcome {
     }
     ensure!(
         asked_again,
-        "election",
+        NoProgress::Election,
         "in three elections, n0 did not repeat vote requests that got lost"
     );
     Ok(())

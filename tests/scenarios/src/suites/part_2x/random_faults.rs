@@ -3,6 +3,7 @@
 
 use super::controlled::id;
 use crate::suites::background::{Background, check_kept, revive_all};
+use harness::property::NoProgress;
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::{CrashPoint, Network};
@@ -59,9 +60,19 @@ async fn finish(lab: &RaftLab, clients: Background<Vec<Vec<u8>>>) -> Outcome {
     let seen = clients.stop().await.concat();
     let last = lab.one("calm again", lab.servers(), Retry::Yes).await?;
     let log: Vec<_> = (1..=last).filter_map(|index| lab.command_at(index)).collect();
-    ensure!(log.len() as u64 == last, "agreement", "only {} of {last} entries exist", log.len());
+    ensure!(
+        log.len() as u64 == last,
+        NoProgress::Agreement,
+        "only {} of {last} entries exist",
+        log.len()
+    );
     check_kept(&seen, &log)?;
-    ensure!(seen.len() >= 50, "progress", "clients saw only {} commands committed", seen.len());
+    ensure!(
+        seen.len() >= 50,
+        NoProgress::Progress,
+        "clients saw only {} commands committed",
+        seen.len()
+    );
     Ok(())
 }
 

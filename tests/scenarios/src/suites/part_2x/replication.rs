@@ -2,6 +2,7 @@
 
 use super::controlled::{ControlledCluster, id, twice};
 use crate::suites::background::connect;
+use harness::property::{NoProgress, TooSlow, Unsafe};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::Network;
@@ -51,10 +52,14 @@ pub(super) async fn figure_8_2x(lab: RaftLab) -> Outcome {
             break;
         }
     }
-    ensure!(lab.n_committed(2) >= 3, "agreement", "n4 and two others did not agree within 10 s");
+    ensure!(
+        lab.n_committed(2) >= 3,
+        NoProgress::Agreement,
+        "n4 and two others did not agree within 10 s"
+    );
     ensure!(
         lab.command_at(2).as_deref() == Some(b"rival"),
-        "figure 8",
+        NoProgress::Figure8,
         "entry 2 is not that of n4"
     );
     cluster.reconnect_and_agree().await
@@ -69,9 +74,9 @@ pub(super) async fn figure_8_committed_2x(lab: RaftLab) -> Outcome {
     lab.crash(0);
     lab.restart(4);
     let won = cluster.try_elect(4, &[1, 2, 3]).await;
-    ensure!(!won, "leader completeness", "n4 leads without a committed entry");
+    ensure!(!won, Unsafe::LeaderCompleteness, "n4 leads without a committed entry");
     cluster.reconnect_and_agree().await?;
-    ensure!(lab.command_at(2).as_deref() == Some(b"old"), "figure 8", "entry 2 was lost");
+    ensure!(lab.command_at(2).as_deref() == Some(b"old"), NoProgress::Figure8, "entry 2 was lost");
     Ok(())
 }
 
@@ -123,7 +128,7 @@ async fn acknowledge_twice(cluster: &ControlledCluster) -> Outcome {
     let times = (received() - before) / (ENTRIES * BYTES as u64);
     ensure!(
         times <= 3,
-        "RPC bytes",
+        TooSlow::RpcBytes,
         "late copies of acknowledgements made n0 send each entry {times} times on average"
     );
     lab.world(|world| world.set_link(id(1), id(0), None));
@@ -205,7 +210,7 @@ pub(super) async fn replay_2x(lab: RaftLab) -> Outcome {
             let count = lab.n_committed(index);
             ensure!(
                 count == n,
-                "replay",
+                NoProgress::Replay,
                 "only {count} of {n} servers have applied entry {index} since they restarted"
             );
         }
@@ -243,7 +248,7 @@ pub(super) async fn back_up_2x(lab: RaftLab) -> Outcome {
         })
         .await?;
     let rpcs = handled() - before;
-    ensure!(rpcs <= 30, "fast back-up", "repairing a log took {rpcs} RPCs, more than 30");
+    ensure!(rpcs <= 30, TooSlow::FastBackUp, "repairing a log took {rpcs} RPCs, more than 30");
     let last = cluster.status_of(2).last.index;
     cluster.wait_for_log_end(0, last).await?;
     cluster.reconnect_and_agree().await
@@ -270,13 +275,13 @@ pub(super) async fn open_load_2x(lab: RaftLab) -> Outcome {
     let (messages, committed) = (traffic().0 - messages, traffic().1 - committed);
     ensure!(
         messages <= 4 * n as u64 * committed,
-        "message bound",
+        TooSlow::MessageBound,
         "{messages} messages for {committed} commands with {n} servers, more than 4 per server and \
          command"
     );
     ensure!(
         2 * committed >= accepted,
-        "keeps up",
+        TooSlow::KeepsUp,
         "only {committed} of {accepted} accepted commands were committed within 3 s"
     );
     lab.set_network(Network::reliable());

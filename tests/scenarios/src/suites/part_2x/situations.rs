@@ -2,13 +2,14 @@
 //! every state. `tests/scenarios/SITUATIONS.md` lists the situations that they reach.
 
 use harness::internal::ManualCluster;
+use harness::property::{NoProgress, Rule};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 
 /// Makes a server the leader. Its log must be up-to-date.
 fn elect(cluster: &mut ManualCluster, leader: usize, voters: &[usize]) -> Outcome {
     let has_won = cluster.try_elect(leader, voters)?;
-    ensure!(has_won, "election", "n{leader} did not get the votes of {voters:?}");
+    ensure!(has_won, NoProgress::Election, "n{leader} did not get the votes of {voters:?}");
     Ok(())
 }
 
@@ -18,7 +19,7 @@ fn commit(cluster: &mut ManualCluster, leader: usize, follower: usize, commands:
     let still_leads = cluster.try_commit(leader, &[follower])?;
     ensure!(
         still_leads,
-        "election",
+        NoProgress::Election,
         "n{leader} stepped down while it sent entries to n{follower}. Likely cause: a server \
          campaigns before its election timeout is over, for example after it has stepped down"
     );
@@ -69,7 +70,7 @@ pub(super) async fn stale_snapshot_2x(lab: RaftLab) -> Outcome {
     commit(cluster, 0, 2, 0)?;
     cluster.let_react(2)?;
     let has_installed = lab.cluster().snapshots_installed() > 0;
-    ensure!(has_installed, "snapshot installed", "the service of n2 got no snapshot");
+    ensure!(has_installed, Rule::SnapshotInstalled, "the service of n2 got no snapshot");
     for _ in 0..2 {
         deliver_all_again(cluster, 2)?;
         commit(cluster, 0, 2, 1)?;

@@ -4,6 +4,7 @@ use super::random_faults::{ids, recover};
 use crate::suites::background::{Background, outlast, prevent_leaders, restart_all, set_links};
 use crate::suites::generic::{check_appends, token};
 use harness::kv_cluster::{Client, ELECTION_MS, KvLab};
+use harness::property::{NoProgress, Rule, Unsafe};
 use harness::script::Task;
 use harness::{Outcome, ensure, fail};
 use labrpc::Network;
@@ -28,7 +29,11 @@ async fn wait_for_appends(lab: &KvLab, appends: &[Task<()>], wanted: usize) -> O
     if lab.poll(50, RECOVERY_MS, || done() >= wanted).await {
         return Ok(());
     }
-    fail!("progress", "only {} of {wanted} appends completed within {RECOVERY_MS} ms", done())
+    fail!(
+        NoProgress::Progress,
+        "only {} of {wanted} appends completed within {RECOVERY_MS} ms",
+        done()
+    )
 }
 
 /// Cuts the links from all servers to a client, in this direction only.
@@ -44,7 +49,7 @@ async fn wait_for_successor(lab: &KvLab, old: usize) -> Outcome<usize> {
         }
         lab.sleep_ms(10).await;
     }
-    fail!("election", "no other server leads 5 s after the fault of leader n{old}")
+    fail!(NoProgress::Election, "no other server leads 5 s after the fault of leader n{old}")
 }
 
 /// Returns all servers except one.
@@ -75,7 +80,7 @@ pub(super) async fn cut_from_leader_3x(lab: KvLab) -> Outcome {
         lab.sleep_ms(ELECTION_MS).await;
         ensure!(
             count_finished(&appends) == 0,
-            "replies come from servers",
+            Unsafe::RepliesComeFromServers,
             "a client's append returned, although no server could reply to it"
         );
         if lab.chance(1, 2) {
@@ -96,7 +101,7 @@ pub(super) async fn cut_from_leader_3x(lab: KvLab) -> Outcome {
     outlast(&lab, checker.id).await;
     ensure!(
         !append.is_finished(),
-        "replies come from servers",
+        Unsafe::RepliesComeFromServers,
         "an append returned while no server led"
     );
     recover(&lab);
@@ -139,7 +144,11 @@ pub(super) async fn lost_answer_3x(lab: KvLab) -> Outcome {
         let (client, append) = append_without_reply(&lab, checker, &key).await?;
         for server in lab.everyone() {
             let disk = lab.snapshot_size(server);
-            ensure!(disk > 0, "snapshot taken", "n{server} has no snapshot after 150 operations");
+            ensure!(
+                disk > 0,
+                Rule::SnapshotTaken,
+                "n{server} has no snapshot after 150 operations"
+            );
         }
         restart_all(&lab, 100).await;
         lab.allow(client, &lab.everyone());
@@ -165,7 +174,7 @@ pub(super) async fn missed_append_3x(lab: KvLab) -> Outcome {
         lab.sleep_ms(2 * ELECTION_MS).await;
         ensure!(
             installed() > before || !lab.cluster().shows_raft(),
-            "snapshot installed",
+            Rule::SnapshotInstalled,
             "n{behind} caught up without a snapshot"
         );
         lab.put(checker, "filler", "last").await;
@@ -174,7 +183,7 @@ pub(super) async fn missed_append_3x(lab: KvLab) -> Outcome {
         set_drift(&lab, &others(&lab, behind), -900_000);
         lab.crash(down);
         let leader = wait_for_successor(&lab, down).await?;
-        ensure!(leader == behind, "script", "n{leader} leads instead of n{behind}");
+        ensure!(leader == behind, NoProgress::Script, "n{leader} leads instead of n{behind}");
         lab.allow(client, &[behind]);
         append.await;
         let value = lab.get(client, key).await;
@@ -212,7 +221,7 @@ async fn wait_for_append(lab: &KvLab, client: Client, key: &str, token: &str) ->
         }
         lab.sleep_ms(100).await;
     }
-    fail!("progress", "key {key} still lacks {token:?} after 100 reads in 10 s")
+    fail!(NoProgress::Progress, "key {key} still lacks {token:?} after 100 reads in 10 s")
 }
 
 pub(super) async fn promised_index_3x(lab: KvLab) -> Outcome {
@@ -238,7 +247,7 @@ pub(super) async fn promised_index_3x(lab: KvLab) -> Outcome {
             lab.append(majority, key.clone(), token(majority.number, append)).await;
         }
         let done = count_finished(&appends);
-        ensure!(done == 0, "no progress in a minority", "{done} appends completed");
+        ensure!(done == 0, Unsafe::NoProgressInAMinority, "{done} appends completed");
         recover(&lab);
         wait_for_appends(&lab, &appends, CLIENTS).await?;
         let value = lab.get(checker, key).await;
@@ -300,7 +309,7 @@ pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {
         let pending = lab.status(leader).is_none_or(|status| status.last.index > status.commit);
         ensure!(
             pending,
-            "script",
+            NoProgress::Script,
             "leader n{leader} has committed an append that no follower acknowledged"
         );
         lab.crash(leader);
@@ -313,7 +322,7 @@ pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {
                 let status = lab.status(server).expect("it is up");
                 ensure!(
                     status.commit == status.last.index,
-                    "quiet leader commits",
+                    NoProgress::QuietLeaderCommits,
                     "n{server} has committed only {} of {}, a second after the election: a leader \
                      must append an entry of its own term to commit older ones (section 5.4.2)",
                     status.commit,
@@ -403,7 +412,7 @@ pub(super) async fn paused_leader_3x(lab: KvLab) -> Outcome {
     // leader as soon as it resumes.
     ensure!(
         still_leading >= 3,
-        "script",
+        NoProgress::Script,
         "only {still_leading} of six leaders believed that they led when they resumed"
     );
     Ok(())

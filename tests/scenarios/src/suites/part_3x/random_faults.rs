@@ -3,6 +3,7 @@
 
 use crate::suites::background::{Background, repair, use_every_key, use_random_keys};
 use harness::kv_cluster::{ELECTION_MS, KvLab, KvTestbed};
+use harness::property::NoProgress;
 use harness::{Outcome, ensure};
 use labrpc::{CrashPoint, Network, NodeId};
 use std::cell::Cell;
@@ -34,7 +35,7 @@ impl BusyClients {
         let done = lab.cluster().calls().completed();
         ensure!(
             done >= self.clients,
-            "progress",
+            NoProgress::Progress,
             "only {done} operations completed during the faults"
         );
         recover(lab);
@@ -84,7 +85,7 @@ pub(super) async fn server_crashes_3x(lab: KvLab) -> Outcome {
         lab.crash(victim);
         lab.sleep_between(300..1_500).await;
     }
-    ensure!(leaders > 0, "script", "no leader crashed in 25 crashes");
+    ensure!(leaders > 0, NoProgress::Script, "no leader crashed in 25 crashes");
     load.finish(&lab).await
 }
 
@@ -104,7 +105,7 @@ pub(super) async fn crash_points_3x(lab: KvLab) -> Outcome {
         crashes += u32::from(up && !lab.is_up(victim));
         restart_some(&lab, 1);
     }
-    ensure!(crashes > 5, "script", "only {crashes} servers crashed");
+    ensure!(crashes > 5, NoProgress::Script, "only {crashes} servers crashed");
     load.finish(&lab).await
 }
 
@@ -137,7 +138,7 @@ pub(super) async fn client_crashes_3x(lab: KvLab) -> Outcome {
     let crashes = crashes.get();
     ensure!(
         crashes > 10 && open > 5,
-        "script",
+        NoProgress::Script,
         "{crashes} clients crashed and {open} operations never returned: too few for this test"
     );
     load.finish(&lab).await

@@ -4,6 +4,7 @@ use crate::courier::Courier;
 use crate::suites::background::{Background, repair, set_links};
 use crate::suites::sessions::connect;
 use crate::suites::sessions::target::{STOPPED, Source, Target};
+use harness::property::{NoProgress, Unsafe};
 use harness::run::Testbed;
 use harness::script::Task;
 use harness::shard_cluster::{Admin, ShardLab};
@@ -288,7 +289,7 @@ async fn repeat_requests(lab: &ShardLab, checker: Admin, source: Source) -> Outc
     let after = lab.query(checker, None).await?.num;
     ensure!(
         after == before,
-        "exactly once",
+        Unsafe::ExactlyOnce,
         "{} of the master {}, became the leader, and got requests that had been executed long \
          before. Now the latest configuration is {after} instead of {before}. Likely cause: {}",
         target.id,
@@ -309,7 +310,10 @@ async fn wait_for_change(lab: &ShardLab, checker: Admin, before: ConfigNum) -> O
         }
         lab.sleep_ms(100).await;
     }
-    fail!("progress", "a client has asked for a change for 10 s, but {before} is still the latest")
+    fail!(
+        NoProgress::Progress,
+        "a client has asked for a change for 10 s, but {before} is still the latest"
+    )
 }
 
 /// A leader that is cut off proposes an operation of each kind. It then applies other entries at
@@ -341,7 +345,7 @@ async fn replace_entries(lab: &ShardLab, checker: Admin) -> Outcome {
     let groups = lab.query(checker, None).await?.groups;
     ensure!(
         groups.contains_key(&Gid::new(3)) && !groups.contains_key(&Gid::new(4)),
-        "lost entry",
+        Unsafe::LostEntry,
         "g3 has joined and g4 has left, but the groups are {:?}. {} of the master had proposed \
          these changes when it was deposed, and other entries took their indexes. Likely cause: \
          the server replies without checking that the entry is the client's request",

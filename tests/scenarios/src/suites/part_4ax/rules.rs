@@ -4,6 +4,7 @@
 use super::requests::{join, leave};
 use crate::suites::part_4a::{check_balance, check_fewest_moves};
 use crate::suites::sessions::target::{Source, Target};
+use harness::property::Unsafe;
 use harness::shard_cluster::{Admin, ShardLab};
 use harness::{Outcome, ensure};
 use labrpc::NodeId;
@@ -38,7 +39,7 @@ impl Witness {
         if after.num == before.num {
             ensure!(
                 after == *before,
-                "past configurations",
+                Unsafe::PastConfigurations,
                 "{op:?} has made no configuration, but {before:?} became {after:?}"
             );
             return Ok(());
@@ -93,7 +94,7 @@ impl Witness {
             let again = self.lab.query(self.admin, Some(config.num)).await?;
             ensure!(
                 again == *config,
-                "same on all servers",
+                Unsafe::SameOnAllServers,
                 "{} {} and became the leader. It has {again:?} instead of {config:?}. Likely \
                  cause: a later request has changed this configuration, or servers break ties \
                  differently",
@@ -142,7 +143,7 @@ pub(super) async fn holders_4ax(lab: ShardLab) -> Outcome {
         }
         ensure!(
             config.holders == holders,
-            "holders",
+            Unsafe::Holders,
             "the holders of {} are {:?} instead of {holders:?}. The holder of a shard is the group \
              that serves it, or else the last one that did",
             config.num,

@@ -6,6 +6,7 @@ use crate::suites::background::{outlast, prevent_leaders};
 use crate::suites::generic::token;
 use crate::suites::part_4a::{check_balance, check_fewest_moves};
 use harness::kv_cluster::Client;
+use harness::property::{NoProgress, Rule, Unsafe};
 use harness::script::Task;
 use harness::shard_cluster::{Admin, ShardLab};
 use harness::{Outcome, ensure, fail};
@@ -54,7 +55,7 @@ impl KeyWriters {
             .collect();
         ensure!(
             waiting.is_empty(),
-            "progress",
+            NoProgress::Progress,
             "no reply for {waiting:?} within {most_ms} ms; requests went to {} shards",
             keys.len()
         );
@@ -109,7 +110,7 @@ pub(super) async fn fresh_query_4x(lab: ShardLab) -> Outcome {
         let config = settled_master(&lab, admin, lonely).await?;
         let masters = lab.masters();
         let Some(leader) = lab.leader_of(&masters) else {
-            fail!("one leader", "no server of the master leads");
+            fail!(NoProgress::OneLeader, "no server of the master leads");
         };
         let mut others: Vec<NodeId> = masters.into_iter().filter(|id| *id != leader).collect();
         others.push(admin.id);
@@ -132,7 +133,7 @@ pub(super) async fn fresh_query_4x(lab: ShardLab) -> Outcome {
         let seen = query.await?;
         ensure!(
             seen.num == after.num,
-            "linearizability",
+            Unsafe::Linearizability,
             "a deposed leader answered a query with {seen:?} after {after:?} had been made"
         );
         if round % 2 == 1 {
@@ -173,7 +174,7 @@ pub(super) async fn busy_giver_4x(lab: ShardLab) -> Outcome {
         let (giver, taker) = (GIDS[round % 3], GIDS[(round + 1) % 3]);
         let config = lab.query(admin, None).await?;
         let Some(shard) = config.shards_of(Gid::new(giver)).next() else {
-            fail!("script", "group {giver} has no shard to give in {config:?}");
+            fail!(NoProgress::Script, "group {giver} has no shard to give in {config:?}");
         };
         let is_dead = round % 2 == 0;
         if is_dead {
@@ -241,7 +242,11 @@ pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
         let after = lab.query(admin, None).await?;
         for gid in PAIR.map(Gid::new) {
             let (load, half) = (after.shards_of(gid).count(), after.shards.len() / 2);
-            ensure!(load == half, "balance", "{gid} has {load} shards, not {half}, in {after:?}");
+            ensure!(
+                load == half,
+                Rule::Balance,
+                "{gid} has {load} shards, not {half}, in {after:?}"
+            );
         }
         // Each group has half of the shards again. If it's the same half as before, the groups
         // exchange no shards.
@@ -267,7 +272,7 @@ pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
         lab.poll(50, 20_000, || early_client.is_finished()).await;
         ensure!(
             early_client.is_finished(),
-            "progress",
+            NoProgress::Progress,
             "a request that was sent while no group had joined got no reply in 20 s"
         );
         early_client.await?;
@@ -277,7 +282,7 @@ pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
     let shows = PAIR.iter().any(|&gid| lab.group_status(gid).is_some());
     ensure!(
         !shows || crossed == 0 || seen > 0,
-        "script",
+        NoProgress::Script,
         "two groups exchanged shards {crossed} times, but never in both directions at once"
     );
     lab.check_disks()

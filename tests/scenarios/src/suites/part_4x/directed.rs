@@ -6,6 +6,7 @@ use crate::suites::background::{set_links, use_every_key};
 use crate::suites::generic::{check_appends, token};
 use crate::suites::part_4ax::requests::repeat_and_replace;
 use harness::kv_cluster::Client;
+use harness::property::{NoProgress, Rule};
 use harness::shard_cluster::ShardLab;
 use harness::{Outcome, ensure};
 use labrpc::{Network, Persister};
@@ -56,7 +57,7 @@ pub(super) async fn lost_answer_4x(lab: ShardLab) -> Outcome {
         check_appends(&value, client.number, 0..2)?;
         ensure!(
             !append.is_finished(),
-            "script",
+            NoProgress::Script,
             "the append returned, although the group could not reply"
         );
         // The client retries and finds out that another group serves the key now.
@@ -237,7 +238,7 @@ pub(super) async fn many_groups_4x(lab: ShardLab) -> Outcome {
         let (least, most) = (loads().min(), loads().max());
         ensure!(
             most <= least.map(|least| least + 1) && config.groups.len() == groups,
-            "balance",
+            Rule::Balance,
             "{shards} shards are not balanced over {groups} groups: {config:?}"
         );
         Ok(())

@@ -6,6 +6,7 @@ use super::stepper::{CARRY_MS, KEY, PHASE_MS, Phase, Stepper};
 use crate::courier::Courier;
 use crate::suites::sessions::connect;
 use crate::suites::sessions::target::Target;
+use harness::property::Unsafe;
 use harness::shard_cluster::ShardLab;
 use harness::{Outcome, ensure};
 use labrpc::HeldMessage;
@@ -196,7 +197,7 @@ async fn read_at_deposed_leader(lab: &ShardLab) -> Outcome {
         let value = lab.get(reader, &key).await;
         ensure!(
             value == "new",
-            "get",
+            Unsafe::Get,
             "{} was cut off and replaced, and key {key:?} was set to \"new\". Then a client read \
              {value:?}. Likely cause: a leader answers reads without the log",
             leader.id

@@ -6,6 +6,7 @@ use crate::suites::generic::token;
 use crate::suites::sessions::connect;
 use crate::suites::sessions::target::{Source, Target};
 use harness::kv_cluster::Client;
+use harness::property::{NoProgress, Rule, Unsafe};
 use harness::script::Task;
 use harness::shard_cluster::{Admin, ShardLab};
 use harness::{Outcome, ensure};
@@ -95,7 +96,7 @@ async fn lead_in_phase(lab: &ShardLab, admin: Admin, source: Source, phase: Phas
     let is_done = lab.poll(50, 10_000, || appends.iter().all(Task::is_finished)).await;
     ensure!(
         is_done,
-        "progress",
+        NoProgress::Progress,
         "{story}, and an append got no reply for 10 s. Likely cause: the snapshot doesn't restore \
          which shards the group must send or receive"
     );
@@ -137,7 +138,7 @@ async fn put_three_keys(lab: &ShardLab, admin: Admin) -> Outcome<Vec<Key>> {
             keys.push(Key { name, stale, unanswered: lab.client() });
         }
     }
-    ensure!(keys.len() == 3, "balance", "g{HOME} has fewer than three shards in {config:?}");
+    ensure!(keys.len() == 3, Rule::Balance, "g{HOME} has fewer than three shards in {config:?}");
     Ok(keys)
 }
 
@@ -150,7 +151,7 @@ async fn check_keys(lab: &ShardLab, keys: &[Key], story: &str, cause: &str) -> O
         let value = lab.get(reader, name).await;
         ensure!(
             value == expected,
-            "get",
+            Unsafe::Get,
             "{story}. Now key {name} in {} is {value:?} instead of {expected:?}. Likely cause: \
              {cause}",
             shard(lab, name)

@@ -8,6 +8,7 @@ use crate::suites::background::{
 use crate::suites::generic::token;
 use harness::kv_cluster::KvTestbed;
 use harness::node::GroupStatus;
+use harness::property::{NoProgress, Unsafe};
 use harness::shard_cluster::{Admin, ShardLab};
 use harness::{Outcome, ensure};
 use labrpc::{CrashPoint, Network, NodeId};
@@ -116,7 +117,11 @@ async fn run_with_faults(
     }
     clients.stop().await;
     let made = changes.made;
-    ensure!(made >= 3, "progress", "only {made} configurations were made during the faults");
+    ensure!(
+        made >= 3,
+        NoProgress::Progress,
+        "only {made} configurations were made during the faults"
+    );
     use_every_key(lab, lab.client(), KEYS).await;
     Ok(())
 }
@@ -135,7 +140,7 @@ async fn check_progress(lab: &ShardLab) -> Outcome {
     }
     ensure!(
         done >= 75,
-        "progress",
+        NoProgress::Progress,
         "30 s after the faults, only {done} operations completed within 3 s, not 75"
     );
     Ok(())
@@ -211,7 +216,7 @@ pub(super) async fn many_changes_4x(lab: ShardLab) -> Outcome {
     let latest = lab.query(changes.admin, None).await?.num;
     ensure!(
         latest.get() == changes.made,
-        "configuration made",
+        Unsafe::ConfigurationMade,
         "the master reported {} new configurations, but the latest is {latest}",
         changes.made
     );
@@ -223,12 +228,20 @@ pub(super) async fn many_changes_4x(lab: ShardLab) -> Outcome {
     let before = lab.cluster().calls().completed();
     lab.poll(50, 80_000, || behind().is_none()).await;
     let late = behind();
-    ensure!(late.is_none(), "progress", "a group is still at {late:?}, 80 s after {latest}");
+    ensure!(
+        late.is_none(),
+        NoProgress::Progress,
+        "a group is still at {late:?}, 80 s after {latest}"
+    );
     // Nothing changes any more, so all clients must get their replies.
     clients.stop().await;
     use_every_key(&lab, lab.client(), KEYS).await;
     let done = lab.cluster().calls().completed() - before;
-    ensure!(done as u64 >= 2 * KEYS, "progress", "only {done} operations after the last change");
+    ensure!(
+        done as u64 >= 2 * KEYS,
+        NoProgress::Progress,
+        "only {done} operations after the last change"
+    );
     Ok(())
 }
 
@@ -407,13 +420,17 @@ pub(super) async fn migration_faults_4x(lab: ShardLab) -> Outcome {
     clients.stop().await;
     use_every_key(&lab, lab.client(), KEYS).await;
     for (step, times) in STEPS.iter().zip(steps_seen) {
-        ensure!(!shows() || times > 0, "script", "no fault was injected at the step {step:?}");
+        ensure!(
+            !shows() || times > 0,
+            NoProgress::Script,
+            "no fault was injected at the step {step:?}"
+        );
     }
     // A planned crash needs a write. Without the groups' status, the script may pick idle servers.
     let needed = if shows() { planned_crashes / 2 + 1 } else { 1 };
     ensure!(
         crashes >= needed,
-        "script",
+        NoProgress::Script,
         "only {crashes} of {planned_crashes} planned crashes occurred"
     );
     Ok(())
@@ -443,7 +460,11 @@ pub(super) async fn late_messages_4x(lab: ShardLab) -> Outcome {
     })
     .await?;
     let copies = lab.cluster().world().totals().copies;
-    ensure!(copies > 100, "script", "only {copies} messages were duplicated");
-    ensure!(late > 0, "script", "no server got a message that was sent before it restarted");
+    ensure!(copies > 100, NoProgress::Script, "only {copies} messages were duplicated");
+    ensure!(
+        late > 0,
+        NoProgress::Script,
+        "no server got a message that was sent before it restarted"
+    );
     Ok(())
 }

@@ -10,6 +10,7 @@ use super::random_faults::start_groups;
 use super::snapshots::shard;
 use crate::courier::Courier;
 use crate::suites::generic::token;
+use harness::property::{NoProgress, Unsafe};
 use harness::run::Testbed;
 use harness::shard_cluster::{Admin, ShardCluster, ShardLab};
 use harness::{Failure, Outcome, ensure, fail};
@@ -136,12 +137,12 @@ impl Stepper {
         let (story, shard) = (self.story.borrow().clone(), shard(&self.lab, KEY));
         ensure!(
             !is_marker_lost(&self.lab).await,
-            "no shard is lost",
+            Unsafe::NoShardIsLost,
             "{story}. Now no group serves {shard}, and no disk has its value {MARKER:?}. Likely \
              cause: the old owner has deleted it before the new one had committed it (rule 6)"
         );
         fail!(
-            "progress",
+            NoProgress::Progress,
             "{story}. Then {shard} wasn't served for 15 s. A group may also be stuck in the move \
              before this one"
         )

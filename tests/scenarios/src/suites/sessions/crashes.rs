@@ -4,6 +4,7 @@ use super::target::{Source, Target};
 use super::{LONG, Store};
 use crate::suites::generic::token;
 use harness::kv_cluster::KvTestbed;
+use harness::property::Unsafe;
 use harness::{Outcome, ensure};
 use labrpc::CrashPoint;
 
@@ -34,7 +35,7 @@ pub async fn crash_while_saving<C: KvTestbed>(store: &Store<C>) -> Outcome {
         let value = lab.get(client, "x").await;
         ensure!(
             value == expected,
-            "get",
+            Unsafe::Get,
             "{} was due to save a snapshot, crashed after {writes} writes, restarted, and became \
              the leader. Now key x is {value:?} instead of {expected:?}. Likely cause: a \
              snapshot's state doesn't match its index, or the server doesn't load it at boot",

@@ -5,6 +5,7 @@ use super::{Store, connect};
 use crate::suites::background::set_links;
 use crate::suites::generic::token;
 use harness::kv_cluster::{Client, KvTestbed};
+use harness::property::Unsafe;
 use harness::{Outcome, ensure};
 use linearizability::KvOp;
 
@@ -110,7 +111,7 @@ async fn replace_by<C: KvTestbed>(store: &Store<C>, by: Replacement) -> Outcome 
     ] {
         ensure!(
             found == expected,
-            "lost entry",
+            Unsafe::LostEntry,
             "{what} {found:?} instead of {expected:?}. {} had proposed a get, an append and a put \
              when it was deposed, and {}",
             target.id,
@@ -145,7 +146,7 @@ pub async fn replace_only_entry<C: KvTestbed>(store: &Store<C>) -> Outcome {
         let found = lab.get(store.checker, "a").await;
         ensure!(
             found == value.repeat(2),
-            "lost entry",
+            Unsafe::LostEntry,
             "two clients have appended {value:?}, but the key is {found:?}. {} had proposed \
              requests when it was deposed, and {}",
             target.id,

@@ -4,6 +4,7 @@ use super::target::{Source, Target};
 use super::{LONG, Store};
 use crate::suites::generic::token;
 use harness::kv_cluster::{Client, KvTestbed};
+use harness::property::Unsafe;
 use harness::script::Task;
 use harness::{Outcome, ensure};
 use labrpc::NodeId;
@@ -136,7 +137,7 @@ impl<'a, C: KvTestbed> Repeaters<'a, C> {
             let reply = call.await;
             ensure!(
                 it.role.unanswered != Kind::Get || !reply.is_empty(),
-                "get",
+                Unsafe::Get,
                 "{story}. A repeated get of key {} has returned nothing, although the key has a \
                  value. Likely cause: the client's session has its number, but not its reply",
                 it.key
@@ -146,7 +147,7 @@ impl<'a, C: KvTestbed> Repeaters<'a, C> {
             let value = lab.get(store.checker, key).await;
             ensure!(
                 value == expected,
-                "exactly once",
+                Unsafe::ExactlyOnce,
                 "{story}. Now key {key} is {value:?} instead of {expected:?}. Likely cause: {}",
                 source.likely_cause()
             );
@@ -182,7 +183,7 @@ pub async fn repeat_last_entry<C: KvTestbed>(
         let count = lab.get(store.checker, key).await.matches(&value).count();
         ensure!(
             count == 1,
-            "exactly once",
+            Unsafe::ExactlyOnce,
             "{} {}, became the leader, and got the retry of a long append. Now key {key} has that \
              append {count} times. Likely cause: the server takes a snapshot before it has \
              updated both the value and the session for the snapshot's last entry",

@@ -6,6 +6,7 @@
 use super::connect;
 use crate::suites::background::set_links;
 use harness::node::Node;
+use harness::property::NoProgress;
 use harness::run::Testbed;
 use harness::script::{Script, Task};
 use harness::{Outcome, fail};
@@ -60,7 +61,7 @@ impl<C: Testbed> Target<C> {
     pub async fn leader(lab: &Script<C>, servers: &[NodeId]) -> Outcome<Self> {
         lab.poll(50, 5_000, || leader_of(lab, servers).is_some()).await;
         let Some(id) = leader_of(lab, servers) else {
-            fail!("one leader", "none of {servers:?} became leader within five seconds");
+            fail!(NoProgress::OneLeader, "none of {servers:?} became leader within five seconds");
         };
         let mut others = servers.to_vec();
         others.retain(|other| *other != id);
@@ -118,7 +119,7 @@ impl<C: Testbed> Target<C> {
             lab.sleep_ms(300).await;
         }
         fail!(
-            "election",
+            NoProgress::Election,
             "{} {}, and then lost ten elections although the other clocks were slow. Likely \
              cause: its log doesn't catch up with the leader's",
             self.id,
