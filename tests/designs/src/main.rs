@@ -11,8 +11,8 @@ use std::process::ExitCode;
 
 /// Test the scenarios with solutions that are unlike the reference
 #[derive(Parser)]
-#[command(name = "designs", after_help = format!("Labs: {}", labs()))]
-#[command(override_usage = "designs <LAB> [--mistake NAME] [ARGUMENTS OF lab]...\n       \
+#[command(name = "designs", after_help = format!("Designs: {}", design_names()))]
+#[command(override_usage = "designs <DESIGN> [--mistake NAME] [ARGUMENTS OF lab]...\n       \
                             designs <COMMAND>")]
 struct CommandLine {
     #[command(subcommand)]
@@ -23,7 +23,7 @@ struct CommandLine {
 enum Command {
     /// Count the seeds on which the graded scenarios catch each mistake
     Trial {
-        /// Labs or mistakes; all if omitted
+        /// Designs or mistakes; all if omitted
         names: Vec<String>,
         /// The number of seeds, from seed 0 on
         #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
@@ -51,8 +51,8 @@ fn main() -> ExitCode {
     })
 }
 
-fn labs() -> String {
-    DESIGNS.iter().map(|design| design.lab).collect::<Vec<_>>().join(", ")
+fn design_names() -> String {
+    DESIGNS.iter().map(|design| design.name).collect::<Vec<_>>().join(", ")
 }
 
 fn find(design: &Design, name: &str) -> Option<&'static Mistake> {
@@ -61,19 +61,20 @@ fn find(design: &Design, name: &str) -> Option<&'static Mistake> {
 
 /// Ends the program because of a wrong name.
 fn refuse(why: &str) -> ! {
-    let message = format!("{why}; `designs list` shows the labs and their mistakes");
+    let message =
+        format!("{why}; `designs --help` shows the designs, and `designs list` the mistakes");
     CommandLine::command().error(ErrorKind::InvalidValue, message).exit()
 }
 
-fn run_lab(lab: &str, mut arguments: &[String]) -> u8 {
-    let Some(design) = DESIGNS.iter().find(|design| design.lab == lab) else {
-        refuse(&format!("unknown lab `{lab}`"))
+fn run_lab(design_name: &str, mut arguments: &[String]) -> u8 {
+    let Some(design) = DESIGNS.iter().find(|design| design.name == design_name) else {
+        refuse(&format!("unknown design `{design_name}`"))
     };
-    let mut program = format!("cargo run -p designs -- {lab}");
+    let mut program = format!("cargo run -p designs -- {design_name}");
     if arguments.first().is_some_and(|word| word == "--mistake") {
         let Some(name) = arguments.get(1) else { refuse("--mistake needs a name") };
         let Some(mistake) = find(design, name) else {
-            refuse(&format!("{lab} has no mistake `{name}`"))
+            refuse(&format!("{design_name} has no mistake `{name}`"))
         };
         mistake::set_default(mistake);
         program = format!("{program} --mistake {name}");
@@ -90,10 +91,10 @@ fn run_lab(lab: &str, mut arguments: &[String]) -> u8 {
 
 fn list() -> io::Result<u8> {
     let mut out = io::stdout();
-    writeln!(out, "| lab | mistake | what is wrong | source |\n|---|---|---|---|")?;
-    for Design { lab, mistakes, .. } in DESIGNS {
+    writeln!(out, "| design | mistake | what is wrong | source |\n|---|---|---|---|")?;
+    for Design { name: design_name, mistakes, .. } in DESIGNS {
         for Mistake { name, about, source } in *mistakes {
-            writeln!(out, "| {lab} | `{name}` | {about} | {source} |")?;
+            writeln!(out, "| {design_name} | `{name}` | {about} | {source} |")?;
         }
     }
     Ok(WELL)
@@ -101,18 +102,21 @@ fn list() -> io::Result<u8> {
 
 fn trial(names: &[String], seeds: u64) -> io::Result<u8> {
     for name in names {
-        if !DESIGNS.iter().any(|design| design.lab == name || find(design, name).is_some()) {
-            refuse(&format!("unknown lab or mistake `{name}`"));
+        if !DESIGNS.iter().any(|design| design.name == name || find(design, name).is_some()) {
+            refuse(&format!("unknown design or mistake `{name}`"));
         }
     }
     let is_chosen = |name: &str| names.is_empty() || names.iter().any(|it| it == name);
     let mut out = io::stdout();
-    writeln!(out, "| lab | mistake | failing seeds | scenario | property |")?;
+    writeln!(out, "| design | mistake | failing seeds | scenario | property |")?;
     writeln!(out, "|---|---|---:|---|---|")?;
     for design in DESIGNS {
-        let lab = design.lab;
-        let mistakes: Vec<&Mistake> =
-            design.mistakes.iter().filter(|it| is_chosen(lab) || is_chosen(it.name)).collect();
+        let design_name = design.name;
+        let mistakes: Vec<&Mistake> = design
+            .mistakes
+            .iter()
+            .filter(|it| is_chosen(design_name) || is_chosen(it.name))
+            .collect();
         if mistakes.is_empty() {
             continue;
         }
@@ -120,14 +124,16 @@ fn trial(names: &[String], seeds: u64) -> io::Result<u8> {
             Ok(trial) => trial,
             Err(catch) => {
                 let Catch { scenario, seed, failure } = *catch;
-                eprintln!("error: {lab} fails without a mistake: {failure}");
-                eprintln!("To see why: designs {lab} replay {scenario} --seed {seed} --graded");
+                eprintln!("error: {design_name} fails without a mistake: {failure}");
+                eprintln!(
+                    "To see why: designs {design_name} replay {scenario} --seed {seed} --graded"
+                );
                 return Ok(FAILED);
             }
         };
         for mistake in mistakes {
             let catches = trial.catches(mistake, 0..seeds);
-            write!(out, "| {lab} | `{}` | {} of {seeds} ", mistake.name, catches.len())?;
+            write!(out, "| {design_name} | `{}` | {} of {seeds} ", mistake.name, catches.len())?;
             match most_frequent(&catches) {
                 Some(it) => writeln!(out, "| `{}` | {} |", it.scenario, it.failure.property)?,
                 None => writeln!(out, "| | |")?,

@@ -1,7 +1,7 @@
 //! A clerk that keeps no configuration.
 
 use super::controller::{CURRENT, read};
-use super::mistakes::NEW_OWNER_CLEARS_DOUBT;
+use super::mistakes::{NEW_OWNER_CLEARS_DOUBT, REFUSAL_LEAVES_NO_DOUBT};
 use crate::rsm::clerk::{Caller, Doubts, PAUSE};
 use lab::kvsrv::shards::{GroupOp, GroupReply, shard_of};
 use lab::kvsrv::{Kv, Op, Reply};
@@ -18,7 +18,11 @@ impl lab::kvsrv::Clerk for Clerk {
         let mut doubts = Doubts::default();
         loop {
             let (config, _) = read(&self.configs, CURRENT).await;
-            match self.caller.round(config.servers(shard), &request, &mut doubts).await {
+            let reply = self.caller.round(config.servers(shard), &request, &mut doubts).await;
+            if REFUSAL_LEAVES_NO_DOUBT.is_active() {
+                doubts.refusals = 0;
+            }
+            match reply {
                 Some(GroupReply::Client(reply)) => return doubts.report(reply),
                 Some(_) if NEW_OWNER_CLEARS_DOUBT.is_active() => doubts = Doubts::default(),
                 _ => {}

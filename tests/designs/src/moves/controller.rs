@@ -3,7 +3,10 @@
 //! Each configuration is written once to [`NEXT`], and then once to [`CURRENT`]. So the two keys
 //! have the same version unless a change is in progress.
 
-use super::mistakes::{MAYBE_LOSES_CLAIM, MAYBE_WINS_CLAIM, SILENT_OWNER_IS_EMPTY};
+use super::mistakes::{
+    DELETE_BEFORE_INSTALL, MAYBE_LOSES_CLAIM, MAYBE_WINS_CLAIM, PUBLISH_REREADS_VERSION,
+    SILENT_OWNER_IS_EMPTY,
+};
 use crate::rsm::clerk::{Caller, Doubts, PAUSE};
 use crate::rsm::store::Store;
 use lab::kvsrv::shards::{self, Config, ConfigNum, GroupOp, GroupReply, all_shards};
@@ -38,10 +41,17 @@ impl Controller {
         }
     }
 
-    async fn complete(&mut self, old: &Config, new: &Config, version: u64) {
-        if self.move_shards(old, new).await.is_ok() {
-            self.configs.put(CURRENT, &new.to_string(), version).await;
+    async fn complete(&mut self, old: &Config, new: &Config, mut version: u64) {
+        if self.move_shards(old, new).await.is_err() {
+            return;
         }
+        if PUBLISH_REREADS_VERSION.is_active() && read(&self.configs, CURRENT).await.0 == *old {
+            let (current, latest) = read(&self.configs, CURRENT).await;
+            if current != *new {
+                version = latest;
+            }
+        }
+        self.configs.put(CURRENT, &new.to_string(), version).await;
     }
 
     async fn move_shards(&mut self, old: &Config, new: &Config) -> Result<(), Overtaken> {
@@ -55,6 +65,9 @@ impl Controller {
             }
         }
         for (shard, contents) in frozen {
+            if DELETE_BEFORE_INSTALL.is_active() {
+                self.ask(old.servers(shard), GroupOp::Delete { shard, num }, num).await?;
+            }
             self.ask(new.servers(shard), GroupOp::Install { shard, num, contents }, num).await?;
         }
         for shard in moving {

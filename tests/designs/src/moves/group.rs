@@ -1,8 +1,8 @@
 //! A group that keeps the keys of all its shards in one store.
 
 use super::mistakes::{
-    DELETES_HAVE_OWN_NUMBER, REPEATED_INSTALL_REPLACES, RESTORE_KEEPS_SHARDS,
-    SNAPSHOT_WITHOUT_NUMBERS,
+    DELETES_HAVE_OWN_NUMBER, FROZEN_OBEYS_ANY_DELETE, REPEATED_INSTALL_REPLACES,
+    RESTORE_KEEPS_SHARDS, SNAPSHOT_IN_HASH_ORDER, SNAPSHOT_WITHOUT_NUMBERS,
 };
 use crate::rsm::store::Store;
 use lab::kvsrv::StateMachine;
@@ -11,13 +11,14 @@ use lab::kvsrv::shards::{
     shard_of,
 };
 use lab::labgob;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::mem;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Group {
+    #[serde(serialize_with = "serialize_store")]
     store: Store,
     /// The shards in `store`, frozen or not.
     held: BTreeSet<Shard>,
@@ -26,6 +27,19 @@ pub(super) struct Group {
     numbers: [ConfigNum; SHARDS],
     /// The number of the last delete. Only [`DELETES_HAVE_OWN_NUMBER`] reads it.
     last_delete: ConfigNum,
+}
+
+#[allow(clippy::disallowed_types, reason = "the random order is the mistake")]
+fn serialize_store<S: Serializer>(store: &Store, serializer: S) -> Result<S::Ok, S::Error> {
+    if SNAPSHOT_IN_HASH_ORDER.is_active() {
+        // `labgob` encodes a struct with one field like that field.
+        return store
+            .keys
+            .iter()
+            .collect::<std::collections::HashMap<_, _>>()
+            .serialize(serializer);
+    }
+    store.serialize(serializer)
 }
 
 impl Group {
@@ -83,7 +97,8 @@ impl Group {
         } else {
             self.record(shard, num).is_ge()
         };
-        if is_current {
+        let skips_check = FROZEN_OBEYS_ANY_DELETE.is_active() && self.frozen.contains(&shard);
+        if is_current || skips_check {
             self.last_delete = num;
             self.remove(shard);
         }

@@ -12,6 +12,11 @@ pub const ALL: &[Mistake] = &[
     SILENT_OWNER_IS_EMPTY,
     MAYBE_LOSES_CLAIM,
     MAYBE_WINS_CLAIM,
+    REFUSAL_LEAVES_NO_DOUBT,
+    PUBLISH_REREADS_VERSION,
+    FROZEN_OBEYS_ANY_DELETE,
+    DELETE_BEFORE_INSTALL,
+    SNAPSHOT_IN_HASH_ORDER,
 ];
 
 pub(super) const REPEATED_INSTALL_REPLACES: Mistake = Mistake {
@@ -65,5 +70,39 @@ pub(super) const MAYBE_WINS_CLAIM: Mistake = Mistake {
     name: "moves_maybe_wins_claim",
     about: "A controller moves shards after `Maybe` for its put of the next configuration, though \
             another controller may have won.",
+    source: "docs/labs/moves.md",
+};
+
+pub(super) const REFUSAL_LEAVES_NO_DOUBT: Mistake = Mistake {
+    name: "moves_refusal_leaves_no_doubt",
+    about: "A clerk takes `WrongLeader` as proof that its put was not done.",
+    source: "docs/labs/moves.md",
+};
+
+pub(super) const PUBLISH_REREADS_VERSION: Mistake = Mistake {
+    name: "moves_publish_rereads_version",
+    about: "A controller checks that its change is unpublished, and then reads the version again. \
+            If it is slow in between, it replaces a newer configuration.",
+    source: "docs/labs/moves.md",
+};
+
+pub(super) const FROZEN_OBEYS_ANY_DELETE: Mistake = Mistake {
+    name: "moves_frozen_obeys_any_delete",
+    about: "A group ignores the number of a delete if the shard is frozen, so a late delete drops \
+            a shard before its next install.",
+    source: "docs/labs/moves.md",
+};
+
+pub(super) const DELETE_BEFORE_INSTALL: Mistake = Mistake {
+    name: "moves_delete_before_install",
+    about: "A controller deletes a shard before it installs it. If it crashes in between, the \
+            shard is lost.",
+    source: "docs/labs/moves.md",
+};
+
+pub(super) const SNAPSHOT_IN_HASH_ORDER: Mistake = Mistake {
+    name: "moves_snapshot_in_hash_order",
+    about: "A snapshot has the keys in the order of a `HashMap`, which differs between servers \
+            and between runs.",
     source: "docs/labs/moves.md",
 };

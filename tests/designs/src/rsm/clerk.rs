@@ -13,7 +13,7 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 /// Counts the requests for one operation whose outcome is unknown.
 #[derive(Default)]
 pub(crate) struct Doubts {
-    refusals: u32,
+    pub refusals: u32,
     timeouts: u32,
 }
 
