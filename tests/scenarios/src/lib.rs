@@ -13,6 +13,8 @@
     allow(dead_code, unused_imports, unused_macros, rustdoc::broken_intra_doc_links)
 )]
 
+#[cfg(any(feature = "lab3", feature = "lab4a", feature = "rsm", feature = "moves"))]
+mod adversary;
 pub mod catalogue;
 #[cfg(any(feature = "lab3", feature = "lab4a", feature = "moves"))]
 mod courier;

@@ -6,9 +6,10 @@ use crate::{Outcome, ensure, fail};
 use kvsrv::shards::{
     Config, ConfigNum, Controller, Gid, GroupOp, GroupReply, Shard, all_shards, shard_of,
 };
-use kvsrv::{Op, Pending, Rpc, Submitted};
+use kvsrv::{Driver, Op, Pending, Rpc, Submitted};
 use labrpc::NodeId;
 use litemap::LiteMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 /// A controller of any type.
@@ -49,10 +50,24 @@ pub struct ControllerHandle {
     /// The controller's node.
     pub id: NodeId,
     lab: KvsrvLab,
+    driver: Rc<dyn Driver>,
     controller: Box<dyn AnyController>,
 }
 
 impl ControllerHandle {
+    fn new(lab: &KvsrvLab, id: NodeId, driver: Rc<dyn Driver>) -> Self {
+        let new = lab.cluster().solution.controller.expect("this lab has controllers");
+        let controller = new(Rc::clone(&driver), lab.single());
+        Self { id, lab: lab.clone(), driver, controller }
+    }
+
+    /// Starts a new controller on the same node. Only one of them may work at a time. Added in
+    /// version 0.7.0.
+    #[must_use]
+    pub fn successor(&self) -> Self {
+        Self::new(&self.lab, self.id, Rc::clone(&self.driver))
+    }
+
     /// See [`Controller::init`].
     pub async fn init(&mut self, config: Config) {
         self.lab.cluster_mut().configs.given.push(config.clone());
@@ -90,9 +105,8 @@ impl ControllerHandle {
 impl KvsrvLab {
     /// Adds a controller.
     pub fn controller(&self) -> ControllerHandle {
-        let new = self.cluster().solution.controller.expect("this lab has controllers");
         let (id, driver) = self.add_port();
-        ControllerHandle { id, lab: self.clone(), controller: new(driver, self.single()) }
+        ControllerHandle::new(self, id, driver)
     }
 
     /// Returns the `number`th of the keys `k0`, `k1` and so on that belong to a shard.

@@ -300,6 +300,12 @@ impl Model for MasterModel {
     }
 
     fn step(&self, state: &Configs, op: &Op, ret: Option<&Reply>) -> Option<Configs> {
+        // Most orders of concurrent changes end here, before any state is copied.
+        if let Some(Reply::Made(num)) = ret
+            && num.get() != state.latest().last() + 1
+        {
+            return None;
+        }
         let effect = match op {
             Op::Query { num } => {
                 return match ret {
@@ -333,7 +339,7 @@ impl Model for MasterModel {
     /// which groups have the shards. The query still counts as a read: if the model learns this
     /// earlier, no valid order is excluded.
     fn is_read(&self, op: &Op, ret: Option<&Reply>) -> bool {
-        matches!(op, Op::Query { .. }) && ret.is_some()
+        matches!(op, Op::Query { .. }) && ret.is_some() || matches!(ret, Some(Reply::Invalid(_)))
     }
 
     fn describe(&self, op: &Op, ret: Option<&Reply>) -> String {

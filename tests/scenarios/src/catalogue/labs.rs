@@ -1,5 +1,32 @@
 //! The catalogue of each lab. A lab's feature turns its module on.
 
+#[cfg(any(feature = "lab3", feature = "lab4a", feature = "rsm", feature = "moves"))]
+mod adversary {
+    use crate::adversary::{self, ADVERSARY, service::Subject};
+    use crate::catalogue::Catalogue;
+    use harness::run::Testbed;
+    use std::sync::Arc;
+
+    impl Catalogue {
+        /// Lets the adversary's scenario make many runs. Its script has only one cluster.
+        pub(super) fn with_adversary<C: Testbed>(
+            mut self,
+            subject: Subject<C>,
+            solution: C::Implementation,
+        ) -> Self {
+            for case in &mut self.cases {
+                let scenario = case.scenario;
+                if scenario.name.starts_with(ADVERSARY) {
+                    case.runner = Arc::new(move |seed, options| {
+                        adversary::run(scenario, subject, solution, seed, options)
+                    });
+                }
+            }
+            self
+        }
+    }
+}
+
 #[cfg(feature = "lab2")]
 mod lab2 {
     use crate::{catalogue::Catalogue, fuzz::FuzzTarget, suites};
@@ -20,6 +47,7 @@ mod lab2 {
 
 #[cfg(feature = "lab3")]
 mod lab3 {
+    use crate::adversary::service::kv::KV;
     use crate::{catalogue::Catalogue, fuzz::FuzzTarget, suites};
     use harness::kv_cluster::{KvImpl, Lab3};
 
@@ -34,12 +62,14 @@ mod lab3 {
 
         pub(super) fn kv(kv: KvImpl) -> Self {
             Self::of(suites::lab3().into_iter().chain(suites::lab3x()), kv, FuzzTarget::Kv(kv))
+                .with_adversary(KV, kv)
         }
     }
 }
 
 #[cfg(feature = "lab4a")]
 mod lab4a {
+    use crate::adversary::service::master::MASTER;
     use crate::{catalogue::Catalogue, fuzz::FuzzTarget, suites};
     use harness::shard_cluster::{Lab4A, ShardImpl};
 
@@ -51,13 +81,14 @@ mod lab4a {
 
         pub(super) fn master(master: ShardImpl) -> Self {
             let all = suites::lab4a().into_iter().chain(suites::lab4ax());
-            Self::of(all, master, FuzzTarget::ShardMaster(master))
+            Self::of(all, master, FuzzTarget::ShardMaster(master)).with_adversary(MASTER, master)
         }
     }
 }
 
 #[cfg(feature = "lab4b")]
 mod lab4b {
+    use crate::adversary::service::shards::SHARDS;
     use crate::{catalogue::Catalogue, fuzz::FuzzTarget, scale::Measure, suites};
     use harness::shard_cluster::{Lab4B, ShardImpl};
 
@@ -69,7 +100,8 @@ mod lab4b {
 
         pub(super) fn store(store: ShardImpl) -> Self {
             let all = suites::lab4b().into_iter().chain(suites::lab4x());
-            let whole = Self::of(all, store, FuzzTarget::ShardKv(store));
+            let whole =
+                Self::of(all, store, FuzzTarget::ShardKv(store)).with_adversary(SHARDS, store);
             Self { scale: Some(Measure::of(store)), ..whole }
         }
     }
@@ -113,6 +145,7 @@ mod versions {
 
 #[cfg(feature = "rsm")]
 mod rsm {
+    use crate::adversary::service::replicas::REPLICAS;
     use crate::suites::kvsrv::{replicas, replicasx, rsm, snapshots};
     use crate::{catalogue::Catalogue, fuzz::Topic};
     use harness::kvsrv_cluster::{KvsrvImpl, RsmLab};
@@ -126,13 +159,14 @@ mod rsm {
         pub(super) fn rsm(counter: KvsrvImpl, store: KvsrvImpl) -> Self {
             let parts = vec![replicas::scenarios(), replicasx::scenarios(), snapshots::scenarios()];
             let rsm = Self::topic(Topic::Rsm, counter, vec![rsm::scenarios()]);
-            rsm.and(Self::topic(Topic::Replicas, store, parts))
+            rsm.and(Self::topic(Topic::Replicas, store, parts)).with_adversary(REPLICAS, store)
         }
     }
 }
 
 #[cfg(feature = "moves")]
 mod moves {
+    use crate::adversary::service::moves::MOVES;
     use crate::suites::kvsrv::{controllers, controllersx, moves, recovery};
     use crate::{catalogue::Catalogue, fuzz::Topic};
     use harness::kvsrv_cluster::{KvsrvImpl, MovesLab};
@@ -150,7 +184,7 @@ mod moves {
                 controllers::scenarios(),
                 controllersx::scenarios(),
             ];
-            Self::topic(Topic::Moves, solution, parts)
+            Self::topic(Topic::Moves, solution, parts).with_adversary(MOVES, solution)
         }
     }
 }

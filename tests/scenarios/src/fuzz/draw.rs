@@ -229,7 +229,7 @@ pub(super) fn draw_crash_notice(rng: &mut Rng) -> Option<(SimTime, Fault)> {
     rng.chance(1, 2).then_some((SimTime::ZERO, Fault::CrashNotice { after }))
 }
 
-pub(super) fn pick<T: Clone>(rng: &mut Rng, of: &[T]) -> T {
+pub(crate) fn pick<T: Clone>(rng: &mut Rng, of: &[T]) -> T {
     rng.pick(of).expect("the list isn't empty").clone()
 }
 
@@ -239,7 +239,7 @@ pub(super) fn some_of(rng: &mut Rng, kinds: &[FaultKind]) -> Vec<FaultKind> {
 }
 
 /// Draws a number on a logarithmic scale: 10 to 20 is as likely as 100 to 200.
-pub(super) fn any_scale(rng: &mut Rng, range: Range<u64>) -> u64 {
+pub(crate) fn any_scale(rng: &mut Rng, range: Range<u64>) -> u64 {
     let doublings = (range.end / range.start).ilog2();
     let scale = 1 << rng.below(u64::from(doublings) + 1);
     rng.between(

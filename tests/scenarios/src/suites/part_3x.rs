@@ -9,6 +9,7 @@ mod random_faults;
 mod snapshots;
 
 use super::scenarios;
+use crate::adversary::{one_run, service::kv::KV};
 use harness::kv_cluster::KvCluster;
 #[allow(clippy::wildcard_imports, reason = "the list below names each script")]
 use {directed::*, random_faults::*, snapshots::*};
@@ -32,15 +33,15 @@ scenarios! { "3x" names_3x, KvCluster;
         "a leader that pauses during reads and is replaced must not return old values";
     late_replies_3x: 3 reliable plain, 1 results []
         "late replies of followers must not let a replaced leader answer newer reads";
-    server_crashes_3x: 5 unreliable 1000, 2 results []
+    server_crashes_3x: 5 unreliable 1000, 1 results []
         "servers crash and restart one by one, under load";
     crash_points_3x: 5 reliable 1000, 1 results []
         "servers crash during a step: between two writes, or before the messages leave";
     client_crashes_3x: 5 unreliable 1000, 1 results []
         "clients crash while they wait for a reply, and servers crash too";
-    late_messages_3x: 5 unreliable 1000, 2 results []
+    late_messages_3x: 5 unreliable 1000, 1 results []
         "messages arrive twice, seconds late, and after their receiver has restarted";
-    restless_3x: 5 unreliable 1000, 2 results []
+    restless_3x: 5 unreliable 1000, 1 results []
         "one-way cuts, pauses, slow servers, and crashes of servers and clients, all mixed";
     snapshot_crashes_3x: 3 reliable 1000, 1 results []
         "a server crashes after each write of a step that saves a snapshot, and then leads";
@@ -50,4 +51,7 @@ scenarios! { "3x" names_3x, KvCluster;
         "old gets, puts and appends reach a leader that knows them from the log or a snapshot";
     lost_append_3x: 3 reliable 1000, 1 results []
         "like lost_entries_3x, with a single append";
+    adversary_3x: 3 reliable 1000, 3 results []
+        "many short runs, in which the seed chooses the load and the faults"
+        => one_run(KV);
 }

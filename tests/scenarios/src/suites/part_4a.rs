@@ -11,7 +11,7 @@ use shardmaster::{Config, ConfigNum, Gid, Op, Reply, Shard};
 use std::collections::{BTreeMap, BTreeSet};
 
 scenarios! { "4a" names_4a, ShardCluster;
-    basic_4a: 3 reliable plain, 6 results ["TestBasic" TestBasic4A]
+    basic_4a: 3 reliable plain, 5 results ["TestBasic" TestBasic4A]
         "joins, leaves, moves, invalid requests, and queries of past configurations";
     multi_4a: 3 reliable plain, 5 results ["TestMulti" TestMulti4A]
         "several groups join or leave in one request; all servers agree on the configuration";

@@ -5,6 +5,7 @@ pub(super) mod requests;
 mod rules;
 
 use super::scenarios;
+use crate::adversary::{one_run, service::master::MASTER};
 use harness::shard_cluster::ShardCluster;
 use requests::{deposed_leader_4ax, repeated_requests_4ax, unreliable_4ax};
 use rules::{holders_4ax, random_changes_4ax};
@@ -20,4 +21,7 @@ scenarios! { "4ax" names_4ax, ShardCluster;
         "a deposed leader answers nothing from its own state, and confirms no replaced entry";
     unreliable_4ax: 3 unreliable plain, 1 results []
         "clients make changes while messages are lost, late or doubled, and servers restart";
+    adversary_4ax: 3 reliable plain, 1 results []
+        "many short runs, in which the seed chooses the load and the faults"
+        => one_run(MASTER);
 }

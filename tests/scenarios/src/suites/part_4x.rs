@@ -14,14 +14,15 @@ mod snapshots;
 mod stepper;
 
 use super::scenarios;
+use crate::adversary::{one_run, service::shards::SHARDS};
 use harness::shard_cluster::ShardCluster;
 #[allow(clippy::wildcard_imports, reason = "the list below names each script")]
 use {changes::*, directed::*, moves::*, phases::*, random_faults::*, snapshots::*};
 
 scenarios! { "4x" names_4x, ShardCluster;
-    lost_answer_4x: 3 reliable 100, 1 results []
+    lost_answer_4x: 3 reliable 100 []
         "an append loses its reply, its shard moves, and the new owner must not append again";
-    stale_client_4x: 3 reliable 100, 1 results []
+    stale_client_4x: 3 reliable 100 []
         "a client with an old configuration reads from the old owner, which must refuse";
     late_deletion_4x: 3 reliable 1000, 1 results []
         "a late request to delete a shard must have no effect when the shard has come back";
@@ -72,4 +73,7 @@ scenarios! { "4x" names_4x, ShardCluster;
         "in each phase of a move, a leader loses its followers, or a group loses the master";
     phase_restarts_4x: 3 reliable 1, 1 results []
         "groups restart from their snapshots in each phase of a move, also after one has left";
+    adversary_4x: 3 reliable 1000, 2 results []
+        "many short runs, in which the seed chooses the load and the faults"
+        => one_run(SHARDS);
 }

@@ -15,14 +15,14 @@ scenarios! { "controllers" names_controllers, KvsrvCluster;
         "four controllers, over a network that loses requests and replies" => concurrent(2);
     partition_join_controllers: 3 reliable 300, 3 results ["TestPartitionControllerJoin5C"]
         "a controller that was cut off gives up, although the group that it waits for is gone";
-    partition_recovery_controllers: 3 reliable 300, 4 results
+    partition_recovery_controllers: 3 reliable 300, 3 results
         ["TestPartitionRecoveryReliableNoClerk5C"]
         "the requests of a stalled controller arrive after its shards have moved on, and change nothing"
         => overtaken(6, 0);
     partition_recovery_unreliable_controllers: 3 unreliable 300, 3 results
         ["TestPartitionRecoveryUnreliableNoClerk5C"]
         "stalled controllers, over a network that loses requests and replies" => overtaken(1, 0);
-    partition_recovery_clerks_controllers: 3 reliable 300, 4 results
+    partition_recovery_clerks_controllers: 3 reliable 300, 3 results
         ["TestPartitionRecoveryReliableClerks5C"]
         "stalled controllers, while five clients put and get" => overtaken(2, 5);
     partition_recovery_unreliable_clerks_controllers: 3 unreliable 300, 3 results

@@ -2,6 +2,7 @@
 
 use super::moves::SMALL;
 use super::sharded::{CHANGE, Sharded};
+use crate::adversary::{one_run, service::moves::MOVES};
 use crate::courier::Courier;
 use crate::suites::background::set_links;
 use crate::suites::scenarios;
@@ -17,6 +18,9 @@ scenarios! { "controllersx" names_controllersx, KvsrvCluster;
         "each request of a controller comes again after each later change, and after restarts";
     lost_replies_controllersx: 3 reliable 300, 1 results []
         "a controller's puts return `Maybe`; a clerk's put loses its reply, and finds its shard frozen";
+    adversary_controllersx: 3 reliable 300, 2 results []
+        "many short runs, in which the seed chooses the load and the faults"
+        => one_run(MOVES);
 }
 
 /// How many requests of a change come again, at most. Six shards need eighteen.

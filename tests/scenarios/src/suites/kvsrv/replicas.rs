@@ -27,14 +27,14 @@ scenarios! { "replicas" names_replicas, KvsrvCluster;
         => generic(Load { clients: 5, ..Load::default() });
     one_partition_replicas: 5 reliable plain, 3 results ["TestOnePartition4B"]
         "requests to a minority don't complete until the partition ends, however long that takes";
-    many_partitions_one_client_replicas: 5 reliable plain, 3 results ["TestManyPartitionsOneClient4B"]
+    many_partitions_one_client_replicas: 5 reliable plain, 2 results ["TestManyPartitionsOneClient4B"]
         "one client, while the servers are partitioned three times, for about a second"
         => generic(Load { clients: 1, partitions: true, ..Load::default() });
     many_partitions_many_clients_replicas: 5 reliable plain, 3 results
         ["TestManyPartitionsManyClients4B"]
         "five clients, while the servers are partitioned three times, for about a second"
         => generic(Load { clients: 5, partitions: true, ..Load::default() });
-    persist_one_client_replicas: 5 reliable plain, 3 results ["TestPersistOneClient4B"]
+    persist_one_client_replicas: 5 reliable plain, 2 results ["TestPersistOneClient4B"]
         "one client; all servers crash and restart three times"
         => generic(Load { clients: 1, crash: true, ..Load::default() });
     persist_concurrent_replicas: 5 reliable plain, 3 results ["TestPersistConcurrent4B"]

@@ -1,6 +1,7 @@
 //! Beyond lab 4B since 2025: each way in which a put is done without its clerk knowing it.
 
 use super::load::LAST_OPERATIONS;
+use crate::adversary::{one_run, service::replicas::REPLICAS};
 use crate::suites::background::set_links;
 use crate::suites::scenarios;
 use crate::suites::sessions::connect;
@@ -14,6 +15,9 @@ scenarios! { "replicasx" names_replicasx, KvsrvCluster;
         "a put is done, and then up to six replies are lost; it must not return `WrongVersion`";
     deposed_leader_replicasx: 3 reliable plain, 1 results []
         "a deposed leader answers `WrongLeader` in time, for a put that its successor commits";
+    adversary_replicasx: 3 reliable 1000, 2 results []
+        "many short runs, in which the seed chooses the load and the faults"
+        => one_run(REPLICAS);
 }
 
 async fn lost_replies_replicasx(lab: KvsrvLab) -> Outcome {

@@ -1,0 +1,107 @@
+//! What the clients of a run ask for.
+
+use crate::fuzz::draw::pick;
+use labrpc::Rng;
+
+/// Keys that are easy to confuse, or to lose in a home-made encoding.
+const ODD_KEYS: [[&str; 2]; 6] = [
+    ["", " "],
+    ["k", "K"],
+    ["a,b c", "a"],
+    ["é漢🦀", "é漢"],
+    ["k:1|2=3;\"\\/", "k\n"],
+    ["k\0", "k"],
+];
+
+/// What stands before and after the number in a value.
+const ODD_VALUES: [(&str, &str); 5] =
+    [(" ", " "), ("a,", ",b"), ("é漢", "🦀"), ("\0\t", "\r\n"), (":|=;\"'\\", "/#&%_-{}[]")];
+
+/// The kind of an operation. Each lab maps it to operations of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Get,
+    Put,
+    Append,
+    /// A write that is large enough to cause a snapshot.
+    Fill,
+    /// A change of the configuration that moves the key's shard.
+    Change,
+}
+
+/// An operation of any lab.
+#[derive(Clone, Copy, Debug)]
+pub struct Request {
+    pub kind: Kind,
+    /// Keys from [`Load::keys`] on aren't shared by clients, and are in the shard of key 0.
+    pub key: usize,
+    /// Makes the value unique, and decides all else that the operation needs.
+    pub number: u64,
+}
+
+pub struct Load {
+    seed: u64,
+    /// The keys that clients share.
+    pub keys: Vec<String>,
+    /// The kinds of their operations. A kind can be listed several times.
+    pub mix: &'static [Kind],
+    has_odd_values: bool,
+}
+
+impl Load {
+    pub fn draw(rng: &mut Rng) -> Self {
+        use Kind::{Append, Get, Put};
+        const MIXES: [&[Kind]; 6] = [
+            &[Append],
+            &[Put],
+            &[Append, Append, Get],
+            &[Put, Put, Get],
+            &[Append, Append, Put, Get],
+            &[Append, Put, Get, Get],
+        ];
+        let keys = if rng.chance(1, 4) { pick(rng, &ODD_KEYS) } else { ["x", "y"] };
+        Self {
+            seed: rng.next_u64(),
+            keys: keys[..pick(rng, &[1, 2, 2])].iter().map(ToString::to_string).collect(),
+            mix: pick(rng, &MIXES),
+            has_odd_values: rng.chance(1, 4),
+        }
+    }
+
+    /// Returns random numbers that stay the same when other requests are left out.
+    pub fn rng(&self, number: u64) -> Rng {
+        Rng::stream(self.seed, [number, 0, 0])
+    }
+
+    /// Returns the key of a request. `shard_of` is the lab's way to divide keys.
+    pub fn key(&self, request: Request, shard_of: &dyn Fn(&str) -> usize) -> String {
+        if let Some(key) = self.keys.get(request.key) {
+            return key.clone();
+        }
+        let mut key = String::new();
+        for letter in 'a'..='z' {
+            key = format!("{letter}{}", request.key);
+            if shard_of(&key) == shard_of(&self.keys[0]) {
+                break;
+            }
+        }
+        key
+    }
+
+    pub fn value(&self, Request { kind, key, number }: Request) -> String {
+        if kind == Kind::Fill {
+            return format!("{number:.<1000}");
+        }
+        if !self.has_odd_values || key >= self.keys.len() {
+            return format!("({number})");
+        }
+        let rng = &mut self.rng(number);
+        let (before, after) = pick(rng, &ODD_VALUES);
+        match rng.below(8) {
+            0 => String::new(),
+            1..3 => "same".to_string(),
+            3 => format!("{number:.<300}"),
+            _ => format!("{before}{number}{after}"),
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! What the adversary needs to know about a lab: its nodes, its operations and its invariants.
+
+#[cfg(any(feature = "lab3", feature = "lab4b"))]
+pub mod kv;
+#[cfg(feature = "lab4a")]
+pub mod master;
+#[cfg(feature = "moves")]
+pub mod moves;
+#[cfg(any(feature = "rsm", feature = "moves"))]
+pub mod replicas;
+#[cfg(feature = "lab4b")]
+pub mod shards;
+
+use super::load::{Load, Request};
+use harness::Outcome;
+use harness::script::Script;
+use kvsrv::Pending;
+use labrpc::NodeId;
+use std::rc::Rc;
+
+/// A lab, as the adversary tests it.
+pub struct Subject<C> {
+    /// The number of runs for each seed. They take up to a quarter of the lab's CPU time.
+    pub(super) runs: u64,
+    /// Each run has one of these limits.
+    pub(super) max_raft_states: &'static [Option<usize>],
+    pub(super) boot: Boot<C>,
+}
+
+type Boot<C> = fn(&Script<C>, &Rc<Load>) -> Rc<dyn Service>;
+
+impl<C> Clone for Subject<C> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<C> Copy for Subject<C> {}
+
+/// The cluster of one run.
+pub(super) trait Service {
+    fn layout(&self) -> Layout;
+
+    /// Adds a client.
+    fn client(&self) -> Caller;
+
+    /// Adds the callers that move shards.
+    fn operators(&self) -> Vec<Caller> {
+        Vec::new()
+    }
+
+    /// Prepares the service for its first client.
+    fn start(&self) -> Pending<'static, Outcome> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Checks the chapter's invariants, when all operations have ended.
+    fn check(&self) -> Pending<'static, Outcome> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+pub(super) struct Layout {
+    /// The names and the servers of the Rafts that get faults.
+    pub groups: Vec<(String, Vec<NodeId>)>,
+    /// The same for the servers that keep the configurations of a sharded store.
+    pub configurations: Option<(String, Vec<NodeId>)>,
+    /// Whether operators carry the shards. Otherwise the groups do.
+    pub has_controllers: bool,
+    /// Whether the chapter lets the network duplicate the messages of clerks.
+    pub duplicates: bool,
+}
+
+impl Layout {
+    /// Returns the layout of a service without shards.
+    fn single(servers: Vec<NodeId>, duplicates: bool) -> Self {
+        let groups = vec![("servers".to_string(), servers)];
+        Self { groups, configurations: None, has_controllers: false, duplicates }
+    }
+}
+
+/// A client or an operator.
+pub(super) struct Caller {
+    pub role: &'static str,
+    pub id: NodeId,
+    pub call: Box<dyn Fn(Request) -> Call>,
+}
+
+impl Caller {
+    pub fn name(&self) -> String {
+        format!("{} {}", self.role, self.id)
+    }
+}
+
+/// An operation that hasn't begun.
+pub(super) struct Call {
+    /// What the caller does, such as `gets "x"`.
+    pub text: String,
+    /// Executes the operation, and says how it has ended, such as `reads "1"`.
+    pub end: Pending<'static, Outcome<String>>,
+}

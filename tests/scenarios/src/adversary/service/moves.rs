@@ -1,0 +1,129 @@
+//! The lab `moves`: a sharded store whose controllers move the shards.
+
+use super::replicas::Store;
+use super::{Call, Caller, Layout, Service, Subject};
+use crate::adversary::load::Request;
+use crate::fuzz::draw::pick;
+use harness::kvsrv_cluster::{ControllerHandle, KvsrvCluster};
+use harness::property::{NoProgress, Unsafe};
+use harness::{Outcome, ensure};
+use kvsrv::Pending;
+use kvsrv::shards::{Config, GroupReply, shard_of};
+use std::cell::Cell;
+use std::rc::Rc;
+
+pub const MOVES: Subject<KvsrvCluster> = Subject {
+    runs: 30,
+    max_raft_states: &[None, Some(300), Some(300)],
+    boot: |lab, load| {
+        for _ in 1..pick(&mut load.rng(u64::MAX), &[2, 2, 3]) {
+            lab.add_group();
+        }
+        Rc::new(Sharded { store: Store::new(lab, load), changing: Rc::default() })
+    },
+};
+
+#[derive(Clone)]
+struct Sharded {
+    store: Store,
+    /// How many controllers are in `change_to`.
+    changing: Rc<Cell<usize>>,
+}
+
+impl Service for Sharded {
+    fn layout(&self) -> Layout {
+        let lab = &self.store.lab;
+        Layout {
+            groups: lab.gids().into_iter().map(|gid| (gid.to_string(), lab.group(gid))).collect(),
+            configurations: Some(("configurations".to_string(), vec![lab.single()])),
+            has_controllers: true,
+            duplicates: false,
+        }
+    }
+
+    fn client(&self) -> Caller {
+        self.store.client()
+    }
+
+    fn operators(&self) -> Vec<Caller> {
+        let mut operators = Vec::new();
+        for _ in 0..3 {
+            let (sharded, first) = (self.clone(), self.store.lab.controller());
+            let id = first.id;
+            let call = move |request: Request| {
+                let key = &sharded.store.load.keys[request.key];
+                let text =
+                    format!("starts, recovers, tries to move {} with {key:?}", shard_of(key));
+                Call { text, end: Box::pin(sharded.clone().change(first.successor(), request)) }
+            };
+            operators.push(Caller { role: "controller", id, call: Box::new(call) });
+        }
+        operators
+    }
+
+    fn start(&self) -> Pending<'static, Outcome> {
+        let lab = self.store.lab.clone();
+        Box::pin(async move {
+            lab.controller().init(Config::first(lab.servers())).await;
+            Ok(())
+        })
+    }
+
+    fn check(&self) -> Pending<'static, Outcome> {
+        let Store { lab, load, .. } = self.store.clone();
+        Box::pin(async move {
+            let config = lab.controller().query().await?;
+            for gid in lab.gids() {
+                let mut keys = load.keys.clone();
+                keys.retain(|key| config.owner(shard_of(key)) != gid);
+                for (key, reply) in keys.iter().zip(lab.read_at(gid, &keys).await) {
+                    ensure!(
+                        !matches!(reply, GroupReply::Client(_)),
+                        Unsafe::OneOwner,
+                        "{gid} answers a get of {key:?} with {reply:?}, but doesn't own {} in {}",
+                        shard_of(key),
+                        config.num
+                    );
+                }
+            }
+            Ok(())
+        })
+    }
+}
+
+impl Sharded {
+    /// Moves the shard of the request's key, and sometimes those of all keys.
+    async fn change(self, mut controller: ControllerHandle, request: Request) -> Outcome<String> {
+        let Store { lab, load, .. } = &self.store;
+        let rng = &mut load.rng(request.number);
+        controller.recover().await;
+        let mut next = controller.query().await?;
+        next.num = next.num.next();
+        for (position, key) in load.keys.iter().enumerate() {
+            if position == request.key || rng.chance(1, 3) {
+                let (shard, mut others) = (shard_of(key), lab.gids());
+                others.retain(|gid| *gid != next.owner(shard));
+                next.shards[shard.index()] = pick(rng, &others);
+            }
+        }
+        next.groups.clear();
+        for gid in next.shards {
+            next.groups.entry(gid).or_insert_with(|| lab.group(gid));
+        }
+        self.changing.set(self.changing.get() + 1);
+        controller.change_to(next.clone()).await;
+        self.changing.set(self.changing.get() - 1);
+        // If this controller has lost, the winner may still be at work.
+        let has_rivals = self.changing.get() > 0;
+        let now = controller.query().await?;
+        ensure!(
+            has_rivals || now.num >= next.num,
+            NoProgress::Progress,
+            "each `change_to` has returned, but the configuration is {} instead of {}",
+            now.num,
+            next.num
+        );
+        let owner = now.owner(shard_of(&load.keys[request.key]));
+        Ok(format!("finds it at {owner} in {}", now.num))
+    }
+}

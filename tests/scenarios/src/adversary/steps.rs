@@ -1,0 +1,455 @@
+//! The small steps of the adversary. Any sequence of them is a run that the chapters allow, so
+//! shrinking can leave out any step.
+
+use super::load::{Kind, Load, Request};
+use super::service::{Caller, Layout, Service};
+use super::story::{Story, names};
+use super::tap::{MessageId, Observer, Sent, Tap};
+use crate::suites::sessions::target::STOPPED;
+use harness::node::Node;
+use harness::property::NoProgress;
+use harness::run::Testbed;
+use harness::script::{Script, Task};
+use harness::{Outcome, ensure};
+use kvsrv::Pending;
+use labrpc::{CrashPoint, HeldMessage, Network, NodeId};
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The number of clients. The callers after them change the configuration.
+pub const CLIENTS: usize = 5;
+
+/// How long a client may wait once all faults have ended.
+const RECOVERY_MS: u64 = 30_000;
+
+/// How long a message takes.
+const IN_FLIGHT: Range<Duration> = Network::reliable().delay;
+
+/// How many clerks of a crowd work at once.
+const WAVE: u64 = 12;
+
+/// How many late messages of one link arrive in a step. A client can have sent hundreds.
+const MAX_RELEASED: usize = 12;
+
+/// A step with its position in the run as it was drawn.
+pub type Numbered = (u64, Step);
+
+#[derive(Clone, Debug)]
+pub enum Step {
+    /// A caller begins an operation unless it has one. The step ends with the reply, or after
+    /// `wait_ms`.
+    Call {
+        caller: usize,
+        kind: Kind,
+        key: usize,
+        wait_ms: u64,
+    },
+    /// Each of many new clerks makes `calls` calls with a key of its own, and then reads it.
+    Crowd {
+        clerks: u64,
+        calls: u64,
+        kind: Kind,
+    },
+    Wait {
+        ms: u64,
+    },
+    /// Waits until a caller has its reply.
+    AwaitReply {
+        caller: usize,
+        most_ms: u64,
+    },
+    /// Lets `passing` messages pass on these links, and holds the next one back. Gives up if they
+    /// are quiet for `quiet_ms`.
+    Catch {
+        links: Links,
+        passing: u64,
+        quiet_ms: u64,
+    },
+    Set {
+        links: Links,
+        state: LinkState,
+    },
+    /// Delivers the messages that these links have held back.
+    Release(Links),
+    Repeat(MessageId),
+    Lossy(bool),
+    Clock {
+        node: NodeId,
+        speed: Speed,
+    },
+    /// Makes a server's election timer fire early.
+    Elect(NodeId),
+    /// Lets a server crash in its next step that writes, after this many writes.
+    Tear {
+        server: NodeId,
+        writes: u32,
+    },
+    Restart(Vec<NodeId>),
+}
+
+#[derive(Clone, Debug)]
+pub struct Links {
+    pub from: Vec<NodeId>,
+    pub to: Vec<NodeId>,
+    pub both_ways: bool,
+}
+
+impl Links {
+    pub fn one_way(from: &[NodeId], to: &[NodeId]) -> Self {
+        Self { from: from.to_vec(), to: to.to_vec(), both_ways: false }
+    }
+
+    pub fn between(from: &[NodeId], to: &[NodeId]) -> Self {
+        Self { both_ways: true, ..Self::one_way(from, to) }
+    }
+
+    fn pairs(&self) -> Vec<(NodeId, NodeId)> {
+        let mut pairs = Vec::new();
+        for &from in &self.from {
+            for &to in &self.to {
+                pairs.push((from, to));
+                if self.both_ways {
+                    pairs.push((to, from));
+                }
+            }
+        }
+        pairs
+    }
+
+    fn contains(&self, from: NodeId, to: NodeId) -> bool {
+        let has = |from, to| self.from.contains(&from) && self.to.contains(&to);
+        has(from, to) || self.both_ways && has(to, from)
+    }
+
+    fn text(&self) -> String {
+        let (from, to) = (names(&self.from), names(&self.to));
+        if self.both_ways {
+            format!("between {from} and {to}")
+        } else {
+            format!("from {from} to {to}")
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkState {
+    /// New messages arrive. Those that were held back stay so.
+    Open,
+    Cut,
+    /// Also holds the messages in flight.
+    Holding,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Speed {
+    Stopped,
+    Normal,
+    Times(i32),
+}
+
+/// Executes steps on a cluster.
+pub struct Executor<C> {
+    pub lab: Script<C>,
+    pub load: Rc<Load>,
+    pub layout: Layout,
+    pub tap: Rc<Tap>,
+    pub callers: Vec<Caller>,
+    service: Rc<dyn Service>,
+    story: Rc<Story>,
+    /// The latest operation of each caller, and then those of crowds.
+    tasks: Vec<Option<Task<()>>>,
+    /// The messages that links have held back before their latest change.
+    pub late: Vec<HeldMessage>,
+}
+
+impl<C: Testbed> Executor<C> {
+    /// Adds the callers, and waits until the service is ready.
+    pub async fn start(
+        lab: Script<C>,
+        service: Rc<dyn Service>,
+        load: Rc<Load>,
+        story: Rc<Story>,
+    ) -> Outcome<Self> {
+        let layout = service.layout();
+        let mut callers: Vec<Caller> = (0..CLIENTS).map(|_| service.client()).collect();
+        callers.append(&mut service.operators());
+        let mut parties = Vec::new();
+        for (name, servers) in layout.groups.iter().chain(&layout.configurations) {
+            story.introduce(name, servers);
+            parties.push(servers.clone());
+        }
+        parties.extend(callers.iter().map(|caller| vec![caller.id]));
+        let tap = Rc::new(Tap::new(&parties));
+        lab.cluster_mut().simulation_mut().add_observer(Box::new(Observer(Rc::clone(&tap))));
+        let tasks = callers.iter().map(|_| None).collect();
+        let mut executor =
+            Self { lab, load, layout, tap, callers, service, story, tasks, late: Vec::new() };
+        executor.complete(executor.service.start()).await?;
+        Ok(executor)
+    }
+
+    /// Ends all faults. Then all operations must end, and a new client reads each key.
+    pub async fn finish(mut self) -> Outcome {
+        self.tell("all faults end".to_string());
+        self.lab.end_faults(Network::reliable());
+        self.await_all().await?;
+        self.callers[0] = self.service.client();
+        self.read_keys().await?;
+        if self.callers.len() > CLIENTS {
+            // A group that is stuck in an earlier move may still serve its shards.
+            self.call(CLIENTS, Request { kind: Kind::Change, key: 0, number: 0 });
+            self.await_all().await?;
+            self.read_keys().await?;
+        }
+        self.complete(self.service.check()).await
+    }
+
+    async fn read_keys(&mut self) -> Outcome {
+        for key in 0..self.load.keys.len() {
+            self.call(0, Request { kind: Kind::Get, key, number: 0 });
+            self.await_all().await?;
+        }
+        Ok(())
+    }
+
+    async fn complete(&mut self, work: Pending<'static, Outcome>) -> Outcome {
+        self.tasks.push(Some(self.spawn(work)));
+        self.await_all().await
+    }
+
+    async fn await_all(&self) -> Outcome {
+        for task in 0..self.tasks.len() {
+            ensure!(
+                self.await_task(task, RECOVERY_MS).await,
+                NoProgress::Progress,
+                "{} has no result after {} s without faults",
+                self.callers.get(task).map_or("a call".to_string(), Caller::name),
+                RECOVERY_MS / 1_000
+            );
+        }
+        Ok(())
+    }
+
+    /// Waits for a task, and returns whether it has ended.
+    async fn await_task(&self, task: usize, most_ms: u64) -> bool {
+        let mut waited = 0;
+        while !self.is_idle(task) && waited < most_ms {
+            let pause = (most_ms - waited).min(25 + waited / 4);
+            self.lab.sleep_ms(pause).await;
+            waited += pause;
+        }
+        self.is_idle(task)
+    }
+
+    pub fn is_idle(&self, caller: usize) -> bool {
+        self.tasks[caller].as_ref().is_none_or(Task::is_finished)
+    }
+
+    /// Returns the server that leads the latest term, as far as servers show their terms.
+    pub fn leader(&self, servers: &[NodeId]) -> Option<NodeId> {
+        let leaders = servers.iter().copied().filter(|&server| self.leads(server));
+        leaders.max_by_key(|&server| self.lab.status(server).map(|status| status.term))
+    }
+
+    fn leads(&self, server: NodeId) -> bool {
+        self.lab.simulation().world().node(server).is_some_and(Node::is_leader)
+    }
+
+    pub async fn execute(&mut self, step: Numbered) {
+        self.story.record(&step);
+        let (number, step) = step;
+        self.tap.step.set(number);
+        match step {
+            Step::Call { caller, kind, key, wait_ms } => {
+                self.call(caller, Request { kind, key, number });
+                self.await_task(caller, wait_ms).await;
+            }
+            Step::Crowd { clerks, calls, kind } => self.crowd(clerks, calls, kind).await,
+            Step::Wait { ms } => self.lab.sleep_ms(ms).await,
+            Step::AwaitReply { caller, most_ms } => _ = self.await_task(caller, most_ms).await,
+            Step::Catch { links, passing, quiet_ms } => self.catch(&links, passing, quiet_ms).await,
+            Step::Set { links, state } => self.set(&links, state),
+            Step::Release(links) => self.release(&links),
+            Step::Repeat(id) => self.repeat(id).await,
+            Step::Lossy(true) => {
+                self.tell("the network begins to lose and delay messages".to_string());
+                self.lab.set_network(Network::unreliable());
+            }
+            Step::Lossy(false) => {
+                self.tell("the network is reliable".to_string());
+                self.lab.set_network(Network::reliable());
+            }
+            Step::Clock { node, speed } => {
+                let (ppm, text) = match speed {
+                    Speed::Stopped => (STOPPED, "nearly stops, so its timers don't fire".into()),
+                    Speed::Normal => (0, "runs normally".into()),
+                    Speed::Times(it) => ((it - 1) * 1_000_000, format!("runs {it} times as fast")),
+                };
+                self.tell(format!("the clock of {node} {text}"));
+                self.set_drift(node, ppm);
+            }
+            Step::Elect(server) => self.elect(server).await,
+            Step::Tear { server, writes } => {
+                self.tell(format!("{server} will crash in a step, after {writes} of its writes"));
+                self.lab.world(|world| world.crash(server, CrashPoint::AfterWrites(writes)));
+            }
+            Step::Restart(servers) => {
+                self.tell(format!("restart of {}", names(&servers)));
+                for server in servers {
+                    self.lab.world(|world| world.restart(server)).expect("no disk is lost");
+                }
+            }
+        }
+    }
+
+    fn tell(&self, text: String) -> usize {
+        self.story.tell(self.lab.simulation().world(), text)
+    }
+
+    /// Starts work whose failure ends the run at once.
+    fn spawn(&self, work: Pending<'static, Outcome>) -> Task<()> {
+        self.lab.fork(|lab| async move {
+            if let Err(failure) = work.await {
+                lab.cluster_mut().simulation_mut().fail(failure);
+            }
+        })
+    }
+
+    fn call(&mut self, position: usize, request: Request) {
+        if !self.is_idle(position) {
+            return;
+        }
+        let caller = &self.callers[position];
+        let call = (caller.call)(request);
+        let line = self.tell(format!("{} {}", caller.name(), call.text));
+        let (lab, story, id) = (self.lab.clone(), Rc::clone(&self.story), caller.id);
+        self.tasks[position] = Some(self.spawn(Box::pin(async move {
+            let end = call.end.await?;
+            story.tell_end(lab.simulation().world(), line, id, &end);
+            Ok(())
+        })));
+    }
+
+    async fn crowd(&mut self, clerks: u64, calls: u64, kind: Kind) {
+        let what = if kind == Kind::Get { "reads" } else { "writes" };
+        self.tell(match clerks {
+            1 => format!("a new client makes {calls} {what}, and a read"),
+            _ => format!("each of up to {clerks} new clients {what} once, and then reads"),
+        });
+        for clerk in 1..=clerks {
+            let caller = self.service.client();
+            let key = caller.id.index();
+            self.tasks.push(Some(self.spawn(Box::pin(async move {
+                for call in 0..=calls {
+                    let kind = if call < calls { kind } else { Kind::Get };
+                    let number = 1_000 * key as u64 + call;
+                    (caller.call)(Request { kind, key, number }).end.await?;
+                }
+                Ok(())
+            }))));
+            // If the service is down, more clerks would only flood it when it is back.
+            let must_wait = clerk % WAVE == 0 || clerk == clerks;
+            if must_wait && !self.await_task(self.tasks.len() - 1, 1_500 + 35 * calls).await {
+                return;
+            }
+        }
+    }
+
+    async fn catch(&mut self, links: &Links, mut passing: u64, quiet_ms: u64) {
+        let now = self.lab.now();
+        let mut next = self.tap.messages.borrow().partition_point(|it| it.at < now);
+        let mut waited = 0;
+        while waited < quiet_ms {
+            let Some(id) = self.tap.messages.borrow().get(next).map(|it| it.id) else {
+                self.lab.sleep(IN_FLIGHT.start).await;
+                waited += IN_FLIGHT.start.as_millis() as u64;
+                continue;
+            };
+            if links.contains(id.from, id.to) {
+                if passing == 0 {
+                    return self.hold(next).await;
+                }
+                (passing, waited) = (passing - 1, 0);
+            }
+            next += 1;
+        }
+    }
+
+    /// Takes a message of the tap out of the network, with the others on its link.
+    async fn hold(&mut self, position: usize) {
+        let MessageId { from, to, .. } = self.tap.messages.borrow()[position].id;
+        let was_holding = self.lab.simulation().world().links().is_clogged(from, to);
+        self.lab.world(|world| world.clog(from, to));
+        self.lab.sleep(IN_FLIGHT.end).await;
+        let held = self.lab.world(|world| world.take_held(from, to));
+        if !was_holding {
+            self.lab.world(|world| world.unclog(from, to));
+        }
+        if let Some(first) = held.first().and_then(|it| self.lab.world(|world| world.read_held(it)))
+        {
+            let more = if held.len() > 1 { ", and those sent with it" } else { "" };
+            self.tell(format!("a message from {from} to {to} is held back{more}: {first:?}"));
+        }
+        self.late.extend(held);
+    }
+
+    fn set(&mut self, links: &Links, state: LinkState) {
+        let what = match state {
+            LinkState::Open => "arrive again",
+            LinkState::Cut => "are lost",
+            LinkState::Holding => "are held back",
+        };
+        self.tell(format!("new messages {} {what}", links.text()));
+        self.lab.world(|world| {
+            for (from, to) in links.pairs() {
+                self.late.append(&mut world.take_held(from, to));
+                if state == LinkState::Holding {
+                    world.clog(from, to)
+                } else {
+                    world.unclog(from, to)
+                }
+                if state == LinkState::Cut { world.cut(from, to) } else { world.mend(from, to) }
+            }
+        });
+    }
+
+    fn release(&mut self, links: &Links) {
+        self.tell(format!("the messages that were held back {} arrive", links.text()));
+        for (from, to) in links.pairs() {
+            let is_of_link = |it: &mut HeldMessage| (it.sender(), it.receiver()) == (from, to);
+            let mut messages: Vec<_> = self.late.extract_if(.., is_of_link).collect();
+            messages.append(&mut self.lab.world(|world| world.take_held(from, to)));
+            for message in messages.iter().take(MAX_RELEASED) {
+                self.lab.deliver_held(message);
+            }
+        }
+    }
+
+    async fn repeat(&self, id: MessageId) {
+        let found = self.tap.messages.borrow().iter().find(|it| it.id == id).cloned();
+        let Some(Sent { id: MessageId { from, to, .. }, message, .. }) = found else { return };
+        self.tell(format!("the network repeats a message from {from} to {to}: {message:?}"));
+        if self.lab.world(|world| world.poke(from, |_, cx| cx.send(to, message))).is_some() {
+            self.tap.messages.borrow_mut().pop();
+        }
+        self.lab.sleep_ms(2).await;
+    }
+
+    async fn elect(&self, server: NodeId) {
+        if self.leads(server) {
+            return;
+        }
+        let line = self.tell(format!("{server} campaigns early"));
+        // It times out between two heartbeats, but has time to get the votes.
+        self.set_drift(server, 11_000_000);
+        let has_won = self.lab.poll(6, 240, || self.leads(server)).await;
+        self.set_drift(server, 0);
+        let end = if has_won { "leads" } else { "doesn't win" };
+        self.story.tell_end(self.lab.simulation().world(), line, server, end);
+    }
+
+    fn set_drift(&self, node: NodeId, ppm: i32) {
+        self.lab.world(|world| world.set_drift(node, ppm));
+    }
+}

@@ -1,0 +1,95 @@
+//! The steps of a run, and the numbered lines that tell them.
+
+use super::steps::Numbered;
+use harness::internal::add_note;
+use harness::node::Node;
+use harness::run::Report;
+use harness::{Failure, NOT_WRITTEN};
+use labrpc::{Event, NodeId, Record, SimTime, World};
+use std::cell::RefCell;
+use std::fmt::Write;
+
+/// Longer lines are cut.
+const MAX_CHARS: usize = 200;
+
+#[derive(Default)]
+pub struct Story {
+    /// Says which node is what.
+    cast: RefCell<String>,
+    steps: RefCell<Vec<Numbered>>,
+    lines: RefCell<Vec<Line>>,
+}
+
+struct Line {
+    event: u64,
+    at: SimTime,
+    text: String,
+}
+
+impl Story {
+    pub fn introduce(&self, role: &str, nodes: &[NodeId]) {
+        let _ = write!(self.cast.borrow_mut(), "{role}: {}; ", names(nodes));
+    }
+
+    pub fn record(&self, step: &Numbered) {
+        self.steps.borrow_mut().push(step.clone());
+    }
+
+    pub fn steps(&self) -> Vec<Numbered> {
+        self.steps.borrow().clone()
+    }
+
+    /// Adds a line, and returns its position.
+    pub fn tell(&self, world: &World<Node>, text: String) -> usize {
+        let mut lines = self.lines.borrow_mut();
+        lines.push(Line { event: world.events(), at: world.now(), text });
+        lines.len() - 1
+    }
+
+    /// Tells how something that a node began in a line has ended: in that line if it is the last.
+    pub fn tell_end(&self, world: &World<Node>, line: usize, node: NodeId, end: &str) {
+        if line + 1 == self.lines.borrow().len() {
+            let _ = write!(self.lines.borrow_mut()[line].text, ", and {end}");
+        } else {
+            self.tell(world, format!("{node} {end} (see line {})", line + 1));
+        }
+    }
+
+    /// Adds the lines to the failure and the trace of a run.
+    pub fn add_to(&self, report: &mut Report, max_raft_state: Option<usize>) {
+        let Err(failure) = &mut report.outcome else { return };
+        if failure.property == NOT_WRITTEN {
+            return;
+        }
+        let mut text = format!("\nWhat happened ({}", self.cast.borrow());
+        let _ = write!(text, "max_raft_state: {max_raft_state:?}):");
+        // A history is checked at the end, long after the wrong reply.
+        let is_wrong_reply = failure.kind() == harness::property::FailureKind::Unsafe;
+        for (position, line) in self.lines.borrow().iter().enumerate() {
+            if is_wrong_reply && line.event > failure.event {
+                break;
+            }
+            // A failure abbreviates the padding of values.
+            let mut detail = Failure::new("", &line.text).facts;
+            if let Some((end, _)) = detail.char_indices().nth(MAX_CHARS) {
+                detail.replace_range(end.., " ...");
+            }
+            let seconds = line.at.since(SimTime::ZERO).as_secs_f64();
+            let _ = write!(text, "\n{:3}. {seconds:6.3} s  {detail}", position + 1);
+            let event = Event::Note { what: "adversary".into(), detail };
+            let note = Record { number: line.event, at: line.at, node: None, event };
+            add_note(&mut report.trace, note);
+        }
+        failure.facts += &text;
+        failure.facts += "\nThe check fails";
+    }
+}
+
+/// Lists nodes, as in `n0, n2` or `n3-n8`.
+pub fn names(nodes: &[NodeId]) -> String {
+    let is_range = nodes.windows(2).all(|pair| pair[0].index() + 1 == pair[1].index());
+    match nodes {
+        [first, _, .., last] if is_range => format!("{first}-{last}"),
+        _ => nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+    }
+}

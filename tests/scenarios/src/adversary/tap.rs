@@ -1,0 +1,83 @@
+//! Keeps a copy of each message between two parties: clients and groups.
+
+use harness::Outcome;
+use harness::node::{AnyMessage, Node};
+use harness::simulation::StepObserver;
+use labrpc::{NodeId, SimTime, World};
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+/// Names a message in a way that survives the removal of other steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MessageId {
+    pub from: NodeId,
+    pub to: NodeId,
+    /// The number of the step during which it was sent.
+    step: u64,
+    /// How many messages this link had carried in that step.
+    position: usize,
+}
+
+#[derive(Clone)]
+pub struct Sent {
+    pub id: MessageId,
+    pub at: SimTime,
+    pub message: AnyMessage,
+}
+
+#[derive(Default)]
+pub struct Tap {
+    /// The party of each node. Messages of nodes without one aren't kept.
+    parties: Vec<Option<usize>>,
+    /// The number of the current step.
+    pub step: Cell<u64>,
+    pub messages: RefCell<Vec<Sent>>,
+}
+
+impl Tap {
+    pub fn new(parties: &[Vec<NodeId>]) -> Self {
+        let mut tap = Self::default();
+        for (party, nodes) in parties.iter().enumerate() {
+            for node in nodes {
+                tap.parties.resize(tap.parties.len().max(node.index() + 1), None);
+                tap.parties[node.index()] = Some(party);
+            }
+        }
+        tap
+    }
+
+    /// Returns the position of a node's party in the list that the tap was created with.
+    pub fn party(&self, node: NodeId) -> Option<usize> {
+        if node.index() < self.parties.len() { self.parties[node.index()] } else { None }
+    }
+
+    fn keep(&self, from: NodeId, to: NodeId, at: SimTime, message: &AnyMessage) {
+        let mut messages = self.messages.borrow_mut();
+        let mut id = MessageId { from, to, step: self.step.get(), position: 0 };
+        for Sent { id: earlier, .. } in messages.iter().rev() {
+            if earlier.step != id.step {
+                break;
+            }
+            if earlier.from == from && earlier.to == to {
+                id.position = earlier.position + 1;
+                break;
+            }
+        }
+        messages.push(Sent { id, at, message: message.clone() });
+    }
+}
+
+pub struct Observer(pub Rc<Tap>);
+
+impl StepObserver for Observer {
+    fn after(&mut self, world: &World<Node>, from: NodeId) -> Outcome {
+        for (to, message) in world.sent() {
+            if let (Some(sender), Some(receiver)) = (self.0.party(from), self.0.party(*to))
+                && sender != receiver
+            {
+                self.0.keep(from, *to, world.now(), message);
+            }
+        }
+        Ok(())
+    }
+}
