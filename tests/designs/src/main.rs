@@ -28,6 +28,9 @@ enum Command {
         /// The number of seeds, from seed 0 on
         #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
         seeds: u64,
+        /// Use only the adversary, and no script
+        #[arg(long)]
+        adversary: bool,
     },
     /// List the mistakes and their sources
     List,
@@ -37,7 +40,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let result = match CommandLine::parse().command {
-        Command::Trial { names, seeds } => trial(&names, seeds),
+        Command::Trial { names, seeds, adversary } => trial(&names, seeds, adversary),
         Command::List => list(),
         Command::Lab(words) => Ok(run_lab(&words[0], &words[1..])),
     };
@@ -100,7 +103,7 @@ fn list() -> io::Result<u8> {
     Ok(WELL)
 }
 
-fn trial(names: &[String], seeds: u64) -> io::Result<u8> {
+fn trial(names: &[String], seeds: u64, only_adversary: bool) -> io::Result<u8> {
     for name in names {
         if !DESIGNS.iter().any(|design| design.name == name || find(design, name).is_some()) {
             refuse(&format!("unknown design or mistake `{name}`"));
@@ -120,7 +123,9 @@ fn trial(names: &[String], seeds: u64) -> io::Result<u8> {
         if mistakes.is_empty() {
             continue;
         }
-        let trial = match Trial::new(design) {
+        let trial =
+            if only_adversary { Ok(Trial::of_adversary(design)) } else { Trial::new(design) };
+        let trial = match trial {
             Ok(trial) => trial,
             Err(catch) => {
                 let Catch { scenario, seed, failure } = *catch;

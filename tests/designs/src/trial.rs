@@ -39,6 +39,13 @@ impl Trial {
         Ok(Self { cases: measured.into_iter().map(|(_, case)| case).collect() })
     }
 
+    /// Returns a trial with only the adversary's scenario.
+    pub fn of_adversary(design: &Design) -> Self {
+        let mut cases = (design.catalogue)().graded().cases().to_vec();
+        cases.retain(|case| case.name().starts_with("adversary_"));
+        Self { cases }
+    }
+
     /// Returns one failure for each seed on which a scenario fails. A seed begins with the
     /// scenarios that have caught the mistake, and ends at its first failure.
     pub fn catches(&self, mistake: &'static Mistake, seeds: Range<u64>) -> Vec<Catch> {

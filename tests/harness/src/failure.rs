@@ -87,7 +87,7 @@ pub const NOT_DETERMINISTIC: &str = "not deterministic";
 
 /// The [property](Failure::property) of a failure if the search for a valid order took too long. It
 /// isn't "linearizability", so that a violation is never shrunk to an undecided history.
-pub(crate) const UNDECIDED: &str = "linearizability undecided";
+pub const UNDECIDED: &str = "linearizability undecided";
 
 /// The payload of the panic that [`not_written!`](crate::not_written) causes.
 #[derive(Clone, Copy, Debug)]

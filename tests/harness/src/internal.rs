@@ -4,10 +4,11 @@
 //! | user | what it needs |
 //! |---|---|
 //! | `playground` | [`clients`], to drive clients without a script |
-//! | `scenarios` | [`add_note`], [`reference`](mod@reference), and the methods in `gateway_cluster/changes.rs` |
+//! | `scenarios` | [`add_note`], [`UNDECIDED`], [`reference`](mod@reference), and the methods in `gateway_cluster/changes.rs` |
 //! | `scenarios`, with the feature `lab2` | `ManualCluster` |
 //! | `lab`, with the feature `play` | `ManualCluster`, and its `Listener` |
 
+pub use crate::failure::UNDECIDED;
 #[cfg(feature = "lab2")]
 pub use crate::raft_cluster::manual::{Action, Listener, ManualCluster, Sent};
 

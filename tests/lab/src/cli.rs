@@ -87,7 +87,8 @@ enum Command {
     ///
     /// Clients run a short workload on your solution of lab 3, 4A or 4B. A deviation loses, delays
     /// or repeats a message of a clerk or between groups, cuts its server off, or restarts all
-    /// servers of that Raft. The first failure has the fewest deviations.
+    /// servers of that Raft. The first failure has the fewest deviations. If there is none, the
+    /// lab's adversary tries its larger moves.
     #[cfg(any(feature = "lab3", feature = "lab4a", feature = "lab4b"))]
     Search(search::Arguments),
     /// Combine the results of several `fuzz --shard` commands

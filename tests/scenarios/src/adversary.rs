@@ -9,36 +9,36 @@
 //! |---|---|
 //! | [`load`] | draws the keys, the values and the mix of operations |
 //! | [`moves`] | draws large moves, such as deposing a leader, and nests them |
-//! | [`steps`] | executes the small steps of which moves consist |
+//! | [`step`], [`executor`] | the small steps of which moves consist |
 //! | [`service`] | the clients and the invariants of each lab |
 //! | [`tap`] | keeps the messages that can arrive again |
 //! | [`story`] | says what has happened |
 //!
 //! The steps of a run are recorded. After a failure, the run is repeated with ever fewer of them.
 
+mod executor;
 mod load;
 mod moves;
 pub mod service;
-mod steps;
+mod step;
 mod story;
 mod tap;
 
-use crate::fuzz::draw::pick;
 use crate::suites::Scenario;
-use harness::property::FailureKind;
+use executor::Executor;
+use harness::internal::UNDECIDED;
+use harness::property::{FailureKind, Rule};
 use harness::run::{Options, Report, Testbed, run_script};
 use harness::script::Script;
 use harness::{ENDLESS, NOT_WRITTEN, Outcome};
 use labrpc::Rng;
-use load::Load;
+use load::{Load, Values};
 use moves::Mover;
 use service::Subject;
 use std::rc::Rc;
-use steps::{Executor, Numbered};
+use std::time::Duration;
+use step::Numbered;
 use story::Story;
-
-/// The names of the adversary's scenarios begin with this.
-pub const ADVERSARY: &str = "adversary_";
 
 /// After this many failures that aren't unsafe, the search for an unsafe one ends.
 const MAX_FAILURES: usize = 5;
@@ -48,19 +48,24 @@ const SHRINK_STEPS: u64 = 600_000;
 
 /// Makes a single run. It is the script of the scenario, for which [`run`] makes many.
 pub async fn one_run<C: Testbed>(lab: Script<C>, subject: Subject<C>) -> Outcome {
-    script(lab, subject, None, Rc::default()).await
+    let load = Load::draw(lab.simulation().world().seed(), &[None]);
+    script(lab, subject, Rc::new(load), None, Rc::default()).await
 }
 
 /// Makes these steps, or else draws some. Then ends all faults, and checks the service.
 async fn script<C: Testbed>(
     lab: Script<C>,
     subject: Subject<C>,
+    load: Rc<Load>,
     steps: Option<Vec<Numbered>>,
     story: Rc<Story>,
 ) -> Outcome {
-    let mut rng = Rng::stream(lab.simulation().world().seed(), [12, 0, 0]);
-    let load = Rc::new(Load::draw(&mut rng));
+    let rng = Rng::stream(lab.simulation().world().seed(), [12, 1, 0]);
     let service = (subject.boot)(&lab, &load);
+    // A few entries exceed the limit here, so a server that takes snapshots by a timer would fail.
+    if load.values == Values::Large || load.max_raft_state < Some(1_000) {
+        lab.cluster_mut().simulation_mut().tolerate(Rule::StateSize.name());
+    }
     let mut executor = Executor::start(lab, service, load, story).await?;
     if let Some(steps) = steps {
         for step in steps {
@@ -81,14 +86,14 @@ pub fn run<C: Testbed>(
     options: &Options,
 ) -> Report {
     let run = |seed, steps| {
-        let limit = pick(&mut Rng::stream(seed, [12, 1, 0]), subject.max_raft_states);
-        let cluster = Scenario { max_raft_state: limit, ..scenario };
+        let load = Rc::new(Load::draw(seed, subject.max_raft_states));
+        let cluster = Scenario { max_raft_state: load.max_raft_state, ..scenario };
         let testbed = || C::of_scenario(implementation, &cluster, seed, options);
-        let story = Rc::<Story>::default();
+        let story = Rc::new(Story::new(load.max_raft_state));
         let report = run_script(scenario, seed, options, testbed, |lab| {
-            Box::pin(script(lab, subject, steps, Rc::clone(&story)))
+            Box::pin(script(lab, subject, load, steps, Rc::clone(&story)))
         });
-        Run { report, story, max_raft_state: limit }
+        Run { report, story }
     };
     run_many(Report::empty(scenario, seed), subject.runs, &run)
 }
@@ -99,7 +104,6 @@ type Runner<'a> = &'a dyn Fn(u64, Option<Vec<Numbered>>) -> Run;
 struct Run {
     report: Report,
     story: Rc<Story>,
-    max_raft_state: Option<usize>,
 }
 
 impl Run {
@@ -119,6 +123,9 @@ fn run_many(mut sums: Report, runs: u64, runner: Runner<'_>) -> Report {
     let mut failed = Vec::new();
     for _ in 0..runs {
         let run = runner(seeds.next_u64(), None);
+        if run.property() == Some(UNDECIDED) {
+            continue;
+        }
         let Some(property) = run.property() else {
             sums = add(&sums, run.report);
             continue;
@@ -135,8 +142,8 @@ fn run_many(mut sums: Report, runs: u64, runner: Runner<'_>) -> Report {
         }
     }
     let Some(first) = failed.into_iter().next() else { return sums };
-    let Run { mut report, story, max_raft_state } = shrink(first, runner);
-    story.add_to(&mut report, max_raft_state);
+    let Run { mut report, story } = shrink(first, runner);
+    story.add_to(&mut report);
     Report { seed: sums.seed, cpu: sums.cpu + report.cpu, ..report }
 }
 
@@ -154,7 +161,10 @@ fn add(sums: &Report, mut run: Report) -> Report {
     run.totals.delivered += sums.totals.delivered;
     run.totals.dropped += sums.totals.dropped;
     run.totals.crashes += sums.totals.crashes;
-    run.simulated += sums.simulated;
+    // A page shows the last run, and ends with it.
+    if run.states.is_none() {
+        run.simulated += sums.simulated;
+    }
     for (event, times) in &sums.events {
         *run.events.entry(event).or_default() += times;
     }
@@ -164,7 +174,7 @@ fn add(sums: &Report, mut run: Report) -> Report {
 /// Leaves out steps for as long as the run violates the same property: first many in a row, and
 /// in the end single ones. The result has the CPU time of all attempts.
 fn shrink(mut best: Run, runner: Runner<'_>) -> Run {
-    let (mut work, mut cpu) = (0, std::time::Duration::ZERO);
+    let (mut work, mut cpu) = (0, Duration::ZERO);
     for length in [32, 16, 8, 4, 2, 1, 3, 2, 1, 1] {
         // Later steps go first, because that doesn't change what the earlier ones do.
         let mut end = usize::MAX;

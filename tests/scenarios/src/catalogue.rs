@@ -68,12 +68,15 @@ impl Case {
     }
 
     /// Runs the scenario with this seed. A [graded](Catalogue::graded) case runs it twice, and fails if
-    /// the runs differ.
+    /// the runs differ. The adversary's scenarios use that time for more faults, unless they fail.
     pub fn run(&self, seed: u64, options: &Options) -> Report {
         let options = self.options(options);
         let first = (self.runner)(seed, &options);
         let is_endless = first.outcome.as_ref().is_err_and(|why| why.property == ENDLESS);
         if !self.is_graded || is_endless {
+            return first;
+        }
+        if self.is_adversary() && first.outcome.is_ok() {
             return first;
         }
         let options = Options { trace: Trace::off(), record_states: false, ..options };
@@ -89,6 +92,10 @@ impl Case {
         let facts = "two runs with this seed differ. Usual causes are the order of a `HashMap` (use a \
                      `BTreeMap`) and the system's clock (use `cx.now`)";
         Report { outcome: Err(Failure::new(NOT_DETERMINISTIC, facts)), ..first }
+    }
+
+    fn is_adversary(&self) -> bool {
+        self.name().starts_with("adversary_")
     }
 
     fn options(&self, options: &Options) -> Options {

@@ -233,7 +233,9 @@ impl ClusterMonitor {
             server.applied = record.id.index;
         }
         server.last = Some((life, status));
-        self.check_state_size(disk, id, index)?;
+        if self.tolerated != Some(Rule::StateSize.name()) {
+            self.check_state_size(disk, id, index)?;
+        }
         // In other steps, what a correct view shows doesn't change.
         let may_change = before.is_none_or(|(_, it)| it != status) || disk.writes().count > 0;
         if may_change

@@ -1,4 +1,5 @@
 //! `lab search`: makes all runs of a short workload with one deviation, then with two, and so on.
+//! Then it lets the lab's adversary try its larger moves.
 
 use super::explain;
 use super::text::{clip, count, thousands};
@@ -9,7 +10,7 @@ use harness::run::Options;
 use harness::viewer;
 use labrpc::{Event, Trace};
 use scenarios::catalogue::Catalogue;
-use scenarios::fuzz::FuzzTarget;
+use scenarios::fuzz::{FuzzTarget, System};
 use scenarios::internal::{DEVIATION, Deviations, MESSAGES, is_textbook, search_case};
 use std::fs;
 use std::ops::ControlFlow;
@@ -23,15 +24,18 @@ pub struct Arguments {
     /// The most deviations in a run
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u8).range(1..))]
     deviations: u8,
-    /// Stop after this many runs
+    /// Stop after this many runs with deviations
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     #[arg(value_parser = value_parser!(u32).range(1..=10_000_000))]
     runs: u32,
     /// The seed of all delays and timers
     #[arg(long, value_name = "N", default_value_t = 0)]
     seed: u64,
+    /// Afterwards, let the adversary try this many seeds, from --seed on
+    #[arg(long, value_name = "N", default_value_t = 30)]
+    seeds: u32,
     /// Make only the run with these deviations, such as lose:7,cut:12
-    #[arg(long, value_name = "LIST", conflicts_with_all = ["deviations", "runs"])]
+    #[arg(long, value_name = "LIST", conflicts_with_all = ["deviations", "runs", "seeds"])]
     replay: Option<Deviations>,
     /// Write the failed or replayed run as a web page
     #[arg(long, value_name = "FILE")]
@@ -75,11 +79,7 @@ pub fn search(
             level.extend(children.into_iter().take(budget - level.len()));
         }
     }
-    writeln!(
-        console.out,
-        "No failure in this workload. Try more --deviations, or another --seed."
-    )?;
-    Ok(WELL)
+    search.run_adversary(console)
 }
 
 /// Returns the system that the arguments name, or the only one. `textbook` defaults to lab 3.
@@ -99,7 +99,9 @@ fn target(catalogue: &Catalogue, arguments: &Arguments) -> Result<FuzzTarget, St
     match (&targets[..], &arguments.system) {
         ([target], _) => Ok(*target),
         ([kv @ FuzzTarget::Kv(_), ..], None) if is_textbook(catalogue) => Ok(*kv),
-        _ if names.is_empty() => Err(bad("`search` is for labs 3, 4A and 4B; use `fuzz`".into())),
+        _ if names.is_empty() => {
+            Err(bad("`search` is for labs 3, 4A and 4B; use `fuzz`, or `run --seeds 100`".into()))
+        }
         (_, Some(name)) => Err(bad(format!("can't search `{name}`; choose one of: {names}"))),
         (_, None) => Err(bad(format!("name the system to search: {names}"))),
     }
@@ -116,21 +118,30 @@ fn timed_run(target: FuzzTarget, deviations: &Deviations, seed: u64) -> TimedRun
 }
 
 impl Search<'_> {
-    /// Returns the number of messages in each run before the first that fails. That doesn't depend
-    /// on the number of threads.
     fn run_level(&self, level: &[Deviations], shows_progress: bool) -> Result<Vec<u64>, Stop> {
         let (runs, target, seed) = (level.to_vec(), self.target, self.arguments.seed);
-        let run_at = move |at: u64| Some(timed_run(target, runs.get(at as usize)?, seed));
-        let progress =
-            bar(Some(level.len() as u64), "{bar:30} {pos} of {len} runs", shows_progress);
-        let (mut messages, mut passed) = (vec![None; level.len()], Vec::new());
-        let mut first_failure = level.len();
+        let run_at = move |at: usize| timed_run(target, &runs[at], seed);
+        self.run_until_failure(level.len(), Box::new(run_at), shows_progress)
+    }
+
+    /// Returns the number of messages that could deviate in each run before the first that fails.
+    /// That doesn't depend on the number of threads.
+    fn run_until_failure(
+        &self,
+        runs: usize,
+        run_at: Box<dyn Fn(usize) -> TimedRun + Send + Sync>,
+        shows_progress: bool,
+    ) -> Result<Vec<u64>, Stop> {
+        let run_at = move |at: u64| (at < runs as u64).then(|| run_at(at as usize));
+        let progress = bar(Some(runs as u64), "{bar:30} {pos} of {len} runs", shows_progress);
+        let (mut messages, mut passed) = (vec![None; runs], Vec::new());
+        let mut first_failure = runs;
         let threads = self.arguments.jobs.count();
         run_all(threads, &Options::default(), Box::new(run_at), &mut |number, report| {
             let at = number as usize;
             progress.inc(1);
             if report.outcome.is_ok() {
-                messages[at] = report.events.get(MESSAGES).copied();
+                messages[at] = Some(report.events.get(MESSAGES).copied().unwrap_or(0));
             } else {
                 first_failure = first_failure.min(at);
             }
@@ -144,14 +155,44 @@ impl Search<'_> {
         Ok(passed)
     }
 
-    /// Makes one run, and tells its deviations and its end.
+    /// Runs the adversary's scenario until a seed fails, and tells the lowest such seed's story.
+    fn run_adversary(&self, console: &mut Console<'_>) -> Result<u8, Stop> {
+        let name = match self.target.system() {
+            System::ShardMaster => "adversary_4ax",
+            System::ShardKv => "adversary_4x",
+            _ => "adversary_3x",
+        };
+        let Some(case) = self.catalogue.find(name) else { return Ok(WELL) };
+        let (first, seeds, own) = (self.arguments.seed, self.arguments.seeds, case.clone());
+        let run_at = move |at| TimedRun::of(&own, first.wrapping_add(at as u64));
+        console.out.flush()?;
+        let passed =
+            self.run_until_failure(seeds as usize, Box::new(run_at), console.progress)?.len();
+        if passed == seeds as usize {
+            writeln!(console.out, "  {name}: {seeds} of {} pass", count(passed, "seed"))?;
+            writeln!(console.out, "No failure. Try more --deviations, or more --seeds.")?;
+            return Ok(WELL);
+        }
+        let seed = first.wrapping_add(passed as u64);
+        writeln!(console.out, "  {name}: seed {seed} fails\n")?;
+        let command = self.catalogue.replay_command(name, seed);
+        self.tell(&TimedRun::of(case, seed), &command, console)?;
+        Ok(FAILED)
+    }
+
     fn show(&self, deviations: &Deviations, console: &mut Console<'_>) -> Result<u8, Stop> {
-        let Arguments { seed, html, replay, .. } = self.arguments;
+        let (program, system) = (self.catalogue.program(), self.target.system().name());
+        let seed = self.arguments.seed;
+        let command = format!("{program} search {system} --seed {seed} --replay {deviations}");
+        self.tell(&timed_run(self.target, deviations, seed), &command, console)
+    }
+
+    /// Makes one run, and tells its deviations and its end. `command` replays it.
+    fn tell(&self, run: &TimedRun, command: &str, console: &mut Console<'_>) -> Result<u8, Stop> {
+        let Arguments { html, replay, .. } = self.arguments;
         let options =
             Options { trace: Trace::all(), record_states: html.is_some(), ..Options::default() };
-        let report = timed_run(self.target, deviations, *seed).run(&options, STEP_TIMEOUT);
-        let (program, system) = (self.catalogue.program(), self.target.system().name());
-        let command = format!("{program} search {system} --seed {seed} --replay {deviations}");
+        let report = run.run(&options, STEP_TIMEOUT);
         let mut number = 0;
         for record in &report.trace {
             if let Event::Note { what, detail } = &record.event
@@ -163,7 +204,7 @@ impl Search<'_> {
             }
         }
         if let Some(path) = html {
-            fs::write(path, viewer::html(&report, &command))
+            fs::write(path, viewer::html(&report, command))
                 .map_err(|error| cannot_write(path, &error))?;
             writeln!(console.out, "  open {} in a browser", path.display())?;
         }

@@ -1,6 +1,6 @@
 //! What the clients of a run ask for.
 
-use crate::fuzz::draw::pick;
+use crate::fuzz::draw::{any_scale, pick};
 use labrpc::Rng;
 
 /// Keys that are easy to confuse, or to lose in a home-made encoding.
@@ -39,17 +39,27 @@ pub struct Request {
     pub number: u64,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Values {
+    Plain,
+    /// With punctuation and control characters, empty, or the same again.
+    Odd,
+    /// Of kilobytes.
+    Large,
+}
+
 pub struct Load {
     seed: u64,
+    pub max_raft_state: Option<usize>,
     /// The keys that clients share.
     pub keys: Vec<String>,
     /// The kinds of their operations. A kind can be listed several times.
     pub mix: &'static [Kind],
-    has_odd_values: bool,
+    pub values: Values,
 }
 
 impl Load {
-    pub fn draw(rng: &mut Rng) -> Self {
+    pub fn draw(seed: u64, max_raft_states: &[Option<usize>]) -> Self {
         use Kind::{Append, Get, Put};
         const MIXES: [&[Kind]; 6] = [
             &[Append],
@@ -59,12 +69,18 @@ impl Load {
             &[Append, Append, Put, Get],
             &[Append, Put, Get, Get],
         ];
+        let rng = &mut Rng::stream(seed, [12, 0, 0]);
         let keys = if rng.chance(1, 4) { pick(rng, &ODD_KEYS) } else { ["x", "y"] };
         Self {
             seed: rng.next_u64(),
             keys: keys[..pick(rng, &[1, 2, 2])].iter().map(ToString::to_string).collect(),
+            max_raft_state: pick(rng, max_raft_states),
             mix: pick(rng, &MIXES),
-            has_odd_values: rng.chance(1, 4),
+            values: match rng.below(16) {
+                0 => Values::Large,
+                1..5 => Values::Odd,
+                _ => Values::Plain,
+            },
         }
     }
 
@@ -92,15 +108,18 @@ impl Load {
         if kind == Kind::Fill {
             return format!("{number:.<1000}");
         }
-        if !self.has_odd_values || key >= self.keys.len() {
+        if self.values == Values::Plain || key >= self.keys.len() {
             return format!("({number})");
         }
         let rng = &mut self.rng(number);
+        if self.values == Values::Large {
+            let bytes = if rng.chance(1, 60) { 70_000 } else { any_scale(rng, 300..5_000) };
+            return format!("({number}{})", ".".repeat(bytes as usize));
+        }
         let (before, after) = pick(rng, &ODD_VALUES);
         match rng.below(8) {
-            0 => String::new(),
-            1..3 => "same".to_string(),
-            3 => format!("{number:.<300}"),
+            0..2 => String::new(),
+            2..4 => "same".to_string(),
             _ => format!("{before}{number}{after}"),
         }
     }

@@ -72,6 +72,10 @@ pub(super) struct Layout {
 }
 
 impl Layout {
+    pub fn has_shards(&self) -> bool {
+        self.configurations.is_some()
+    }
+
     /// Returns the layout of a service without shards.
     fn single(servers: Vec<NodeId>, duplicates: bool) -> Self {
         let groups = vec![("servers".to_string(), servers)];

@@ -1,8 +1,9 @@
 //! The steps of a run, and the numbered lines that tell them.
 
-use super::steps::Numbered;
+use super::step::{Numbered, names};
 use harness::internal::add_note;
 use harness::node::Node;
+use harness::property::FailureKind;
 use harness::run::Report;
 use harness::{Failure, NOT_WRITTEN};
 use labrpc::{Event, NodeId, Record, SimTime, World};
@@ -14,8 +15,8 @@ const MAX_CHARS: usize = 200;
 
 #[derive(Default)]
 pub struct Story {
-    /// Says which node is what.
-    cast: RefCell<String>,
+    /// Describes the cluster.
+    setup: RefCell<String>,
     steps: RefCell<Vec<Numbered>>,
     lines: RefCell<Vec<Line>>,
 }
@@ -27,8 +28,16 @@ struct Line {
 }
 
 impl Story {
+    pub fn new(max_raft_state: Option<usize>) -> Self {
+        let setup = match max_raft_state {
+            Some(bytes) => format!("max_raft_state: {bytes}"),
+            None => "no snapshots".to_string(),
+        };
+        Self { setup: setup.into(), ..Self::default() }
+    }
+
     pub fn introduce(&self, role: &str, nodes: &[NodeId]) {
-        let _ = write!(self.cast.borrow_mut(), "{role}: {}; ", names(nodes));
+        let _ = write!(self.setup.borrow_mut(), "; {role}: {}", names(nodes));
     }
 
     pub fn record(&self, step: &Numbered) {
@@ -56,15 +65,14 @@ impl Story {
     }
 
     /// Adds the lines to the failure and the trace of a run.
-    pub fn add_to(&self, report: &mut Report, max_raft_state: Option<usize>) {
+    pub fn add_to(&self, report: &mut Report) {
         let Err(failure) = &mut report.outcome else { return };
         if failure.property == NOT_WRITTEN {
             return;
         }
-        let mut text = format!("\nWhat happened ({}", self.cast.borrow());
-        let _ = write!(text, "max_raft_state: {max_raft_state:?}):");
+        let mut text = format!("\nWhat happened ({}):", self.setup.borrow());
         // A history is checked at the end, long after the wrong reply.
-        let is_wrong_reply = failure.kind() == harness::property::FailureKind::Unsafe;
+        let is_wrong_reply = failure.kind() == FailureKind::Unsafe;
         for (position, line) in self.lines.borrow().iter().enumerate() {
             if is_wrong_reply && line.event > failure.event {
                 break;
@@ -82,14 +90,5 @@ impl Story {
         }
         failure.facts += &text;
         failure.facts += "\nThe check fails";
-    }
-}
-
-/// Lists nodes, as in `n0, n2` or `n3-n8`.
-pub fn names(nodes: &[NodeId]) -> String {
-    let is_range = nodes.windows(2).all(|pair| pair[0].index() + 1 == pair[1].index());
-    match nodes {
-        [first, _, .., last] if is_range => format!("{first}-{last}"),
-        _ => nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
     }
 }

@@ -2,7 +2,7 @@
 
 #[cfg(any(feature = "lab3", feature = "lab4a", feature = "rsm", feature = "moves"))]
 mod adversary {
-    use crate::adversary::{self, ADVERSARY, service::Subject};
+    use crate::adversary::{self, service::Subject};
     use crate::catalogue::Catalogue;
     use harness::run::Testbed;
     use std::sync::Arc;
@@ -16,7 +16,7 @@ mod adversary {
         ) -> Self {
             for case in &mut self.cases {
                 let scenario = case.scenario;
-                if scenario.name.starts_with(ADVERSARY) {
+                if case.is_adversary() {
                     case.runner = Arc::new(move |seed, options| {
                         adversary::run(scenario, subject, solution, seed, options)
                     });

@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 pub const MOVES: Subject<KvsrvCluster> = Subject {
     runs: 30,
-    max_raft_states: &[None, Some(300), Some(300)],
+    max_raft_states: &[None, Some(300), Some(300), Some(1_000)],
     boot: |lab, load| {
         for _ in 1..pick(&mut load.rng(u64::MAX), &[2, 2, 3]) {
             lab.add_group();

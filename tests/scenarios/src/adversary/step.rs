@@ -1,0 +1,133 @@
+//! The small steps of the adversary. Any sequence of them is a run that the chapters allow, so
+//! shrinking can leave out any step.
+
+use super::load::Kind;
+use super::tap::MessageId;
+use labrpc::NodeId;
+
+/// A step with its position in the run as it was drawn.
+pub type Numbered = (u64, Step);
+
+#[derive(Clone, Debug)]
+pub enum Step {
+    /// A caller begins an operation unless it has one. The step ends with the reply, or after
+    /// `wait_ms`.
+    Call {
+        caller: usize,
+        kind: Kind,
+        key: usize,
+        wait_ms: u64,
+    },
+    /// Each of many new clerks makes `calls` calls with a key of its own, and then reads it.
+    Crowd {
+        clerks: u64,
+        calls: u64,
+        kind: Kind,
+    },
+    Wait {
+        ms: u64,
+    },
+    /// Waits until a caller has its reply.
+    AwaitReply {
+        caller: usize,
+        most_ms: u64,
+    },
+    /// Lets `passing` messages pass on these links, and holds the next one back. Gives up if they
+    /// are quiet for `quiet_ms`.
+    Catch {
+        links: Links,
+        passing: u64,
+        quiet_ms: u64,
+    },
+    Set {
+        links: Links,
+        state: LinkState,
+    },
+    /// Delivers the messages that these links have held back.
+    Release(Links),
+    Repeat(MessageId),
+    Lossy(bool),
+    Clock {
+        node: NodeId,
+        speed: Speed,
+    },
+    /// Makes a server's election timer fire early.
+    Elect(NodeId),
+    /// Lets a server crash in its next step that writes, after this many writes.
+    Tear {
+        server: NodeId,
+        writes: u32,
+    },
+    Restart(Vec<NodeId>),
+}
+
+#[derive(Clone, Debug)]
+pub struct Links {
+    pub from: Vec<NodeId>,
+    pub to: Vec<NodeId>,
+    pub both_ways: bool,
+}
+
+impl Links {
+    pub fn one_way(from: &[NodeId], to: &[NodeId]) -> Self {
+        Self { from: from.to_vec(), to: to.to_vec(), both_ways: false }
+    }
+
+    pub fn between(from: &[NodeId], to: &[NodeId]) -> Self {
+        Self { both_ways: true, ..Self::one_way(from, to) }
+    }
+
+    pub fn pairs(&self) -> Vec<(NodeId, NodeId)> {
+        let mut pairs = Vec::new();
+        for &from in &self.from {
+            for &to in &self.to {
+                pairs.push((from, to));
+                if self.both_ways {
+                    pairs.push((to, from));
+                }
+            }
+        }
+        pairs
+    }
+
+    pub fn contains(&self, from: NodeId, to: NodeId) -> bool {
+        let has = |from, to| self.from.contains(&from) && self.to.contains(&to);
+        has(from, to) || self.both_ways && has(to, from)
+    }
+
+    pub fn text(&self) -> String {
+        let (from, to) = (names(&self.from), names(&self.to));
+        if self.both_ways {
+            format!("between {from} and {to}")
+        } else {
+            format!("from {from} to {to}")
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkState {
+    /// New messages arrive. Those that were held back stay so.
+    Open,
+    Cut,
+    /// Also holds the messages in flight.
+    Holding,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Speed {
+    Stopped,
+    Normal,
+    Times(i32),
+}
+
+/// Lists nodes, as in `n0, n2` or `n3-n8`.
+pub fn names(nodes: &[NodeId]) -> String {
+    let mut nodes = nodes.to_vec();
+    nodes.sort_unstable();
+    let is_range = nodes.windows(2).all(|pair| pair[0].index() + 1 == pair[1].index());
+    match nodes[..] {
+        [first, _, .., last] if is_range => format!("{first}-{last}"),
+        _ => nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+    }
+}
