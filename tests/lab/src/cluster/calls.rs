@@ -8,7 +8,7 @@ use super::{admin, resp};
 use kvraft::kv;
 use labrpc::{Instant, NodeId, Wire};
 use shardkv::shard_of;
-use shardmaster::{Config, SHARDS};
+use shardmaster::{Config, SHARDS, Shard};
 use std::time::Duration;
 
 /// How long a client waits for a clerk. That is enough for several elections.
@@ -17,47 +17,86 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an operation of a sharded store runs before its [`Diagnosis`] starts.
 const DIAGNOSIS_DELAY: Duration = Duration::from_millis(500);
 
+const DIAGNOSIS_QUERY: Op = Op::Master(shardmaster::Op::Query { num: None });
+
 /// How long `SERVERS` waits for the reports of the servers.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The clerks without an operation. Each command of `redis-cli` in a shell is a new connection, and
-/// a new clerk for each would add a session to the store for ever.
+/// With this many abandoned operations for one [`Target`], further commands for it wait.
+const MAX_ABANDONED: usize = 8;
+
+/// What an operation needs. An outage of one target must not hold up the commands for the others.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Target {
+    /// The store of lab 3, or the master.
+    FirstServers,
+    Shard(Shard),
+}
+
+impl Target {
+    fn of(layout: Layout, op: &Op) -> Self {
+        match (layout, op) {
+            (Layout::Sharded, Op::Store(op)) => Self::Shard(shard_of(op.key(), SHARDS.into())),
+            _ => Self::FirstServers,
+        }
+    }
+}
+
+/// The clerks without a command. They are used again, because each new clerk takes one of a few
+/// thousand [IDs](ClerkIds), and adds a session to the store for ever.
 pub struct Pool {
-    idle: Vec<(Service, NodeId)>,
+    /// A clerk can't cancel its operation. So those without a reply go on until they have one.
+    released: Vec<Released>,
     ids: ClerkIds,
+    /// Whether the latest [`Diagnosis`] has found no groups. Then commands for the store wait for
+    /// their own diagnosis, because refusing a started write costs its clerk.
+    has_no_groups: bool,
+}
+
+struct Released {
+    clerk: NodeId,
+    service: Service,
+    target: Target,
 }
 
 impl Pool {
     pub fn new(ids: ClerkIds) -> Self {
-        Self { idle: Vec::new(), ids }
+        Self { released: Vec::new(), ids, has_no_groups: false }
     }
 
-    /// Starts an operation with an idle clerk, or with a new one. Returns the clerk.
+    /// Starts an operation with an idle clerk, or with a new one. Returns the clerk, or `None` if
+    /// the operation has to wait.
     fn start<M: Wire>(
         &mut self,
         host: &mut Host<M>,
         cx: &mut Cx<'_, M>,
-        op: Op,
-    ) -> Result<NodeId, String> {
-        let place = self.idle.iter().rposition(|(service, _)| *service == op.service());
+        op: &Op,
+    ) -> Result<Option<NodeId>, String> {
+        let (service, target) = (op.service(), Target::of(host.layout(), op));
+        let is_idle = |it: &Released| host.reply(it.clerk).is_some();
+        let abandoned = self.released.iter().filter(|it| it.target == target && !is_idle(it));
+        let lacks_group = self.has_no_groups && service == Service::Store;
+        if lacks_group || abandoned.count() >= MAX_ABANDONED {
+            return Ok(None);
+        }
+        let place = self.released.iter().rposition(|it| it.service == service && is_idle(it));
         let clerk = if let Some(place) = place {
-            self.idle.remove(place).1
+            self.released.remove(place).clerk
         } else {
             let clerk = self.ids.take()?;
-            host.add_clerk(cx, clerk, op.service());
+            host.add_clerk(cx, clerk, service);
             clerk
         };
-        host.start(cx, clerk, op);
-        Ok(clerk)
+        host.start(cx, clerk, op.clone());
+        Ok(Some(clerk))
     }
 
-    fn release<M: Wire>(&mut self, host: &mut Host<M>, service: Service, clerk: NodeId) {
-        if host.reply(clerk).is_some() {
-            self.idle.push((service, clerk));
-        } else {
-            // A clerk can't cancel its operation, nor start another one.
-            host.remove_clerk(clerk);
-        }
+    fn release(&mut self, layout: Layout, op: &Op, clerk: NodeId) {
+        self.released.push(Released {
+            clerk,
+            service: op.service(),
+            target: Target::of(layout, op),
+        });
     }
 }
 
@@ -69,7 +108,8 @@ pub enum Call {
 
 pub struct Operation {
     op: Op,
-    clerk: NodeId,
+    /// `None` until the pool has a clerk for the operation.
+    clerk: Option<NodeId>,
     deadline: Instant,
     diagnosis: Diagnosis,
 }
@@ -94,7 +134,7 @@ impl Call {
             (Layout::Sharded, Service::Store) => Diagnosis::Due(cx.now + DIAGNOSIS_DELAY),
             _ => Diagnosis::Off,
         };
-        let clerk = pool.start(host, cx, op.clone())?;
+        let clerk = pool.start(host, cx, &op)?;
         Ok(Self::Operation(Operation { op, clerk, deadline: cx.now + TIMEOUT, diagnosis }))
     }
 
@@ -110,13 +150,7 @@ impl Call {
         cx: &mut Cx<'_, M>,
     ) -> Option<Vec<u8>> {
         match self {
-            Self::Operation(operation) => {
-                let reply = operation.reply(host).or_else(|| operation.failure(host, cx.now));
-                if reply.is_none() {
-                    operation.maybe_diagnose(pool, host, cx);
-                }
-                reply
-            }
+            Self::Operation(operation) => operation.poll(pool, host, cx),
             Self::Survey { number, deadline } => {
                 let mut lines = Vec::new();
                 for server in (0..host.layout().servers()).map(NodeId::new) {
@@ -132,12 +166,19 @@ impl Call {
         }
     }
 
-    /// Releases the clerks of the command. An unanswered request may still be in a log.
+    /// Releases the clerks of the command. An unanswered operation may still take effect.
     pub fn end<M: Wire>(self, pool: &mut Pool, host: &mut Host<M>) {
         let Self::Operation(operation) = self else { return };
-        pool.release(host, operation.op.service(), operation.clerk);
+        if let Some(clerk) = operation.clerk {
+            if operation.is_refused_write(host, clerk) {
+                // The client takes the write for not done, but the clerk would do it after a JOIN.
+                host.remove_clerk(clerk);
+            } else {
+                pool.release(host.layout(), &operation.op, clerk);
+            }
+        }
         if let Diagnosis::Started { clerk } = operation.diagnosis {
-            pool.release(host, Service::Master, clerk);
+            pool.release(host.layout(), &DIAGNOSIS_QUERY, clerk);
         }
     }
 
@@ -152,8 +193,36 @@ impl Call {
 }
 
 impl Operation {
+    fn poll<M: Wire>(
+        &mut self,
+        pool: &mut Pool,
+        host: &mut Host<M>,
+        cx: &mut Cx<'_, M>,
+    ) -> Option<Vec<u8>> {
+        if let Some(config) = self.config(host) {
+            pool.has_no_groups = config.groups.is_empty();
+        }
+        if self.clerk.is_none() && cx.now < self.deadline {
+            match pool.start(host, cx, &self.op) {
+                Ok(clerk) => self.clerk = clerk,
+                Err(why) => return Some(resp::error(&format!("ERR {why}"))),
+            }
+        }
+        let reply = self.reply(host).or_else(|| self.failure(host, cx.now));
+        if reply.is_none() {
+            self.maybe_diagnose(pool, host, cx);
+        }
+        reply
+    }
+
+    /// Returns whether this is a write that fails for lack of groups, and that no group has seen.
+    fn is_refused_write<M: Wire>(&self, host: &Host<M>, clerk: NodeId) -> bool {
+        let has_no_groups = self.config(host).is_some_and(|it| it.groups.is_empty());
+        has_no_groups && !self.op.is_read() && !host.has_asked_group(clerk)
+    }
+
     fn reply<M: Wire>(&self, host: &Host<M>) -> Option<Vec<u8>> {
-        Some(match (&self.op, host.reply(self.clerk)?) {
+        Some(match (&self.op, host.reply(self.clerk?)?) {
             (Op::Master(op), Reply::Master(reply)) => admin::encode_reply(op, reply),
             (op, Reply::Store(value)) if op.is_read() => resp::bulk(value.as_bytes()),
             // Redis answers APPEND with the new length, which a clerk of the labs doesn't learn.
@@ -163,9 +232,9 @@ impl Operation {
 
     fn maybe_diagnose<M: Wire>(&mut self, pool: &mut Pool, host: &mut Host<M>, cx: &mut Cx<'_, M>) {
         if matches!(self.diagnosis, Diagnosis::Due(at) if at <= cx.now) {
-            let query = Op::Master(shardmaster::Op::Query { num: None });
-            self.diagnosis = match pool.start(host, cx, query) {
-                Ok(clerk) => Diagnosis::Started { clerk },
+            self.diagnosis = match pool.start(host, cx, &DIAGNOSIS_QUERY) {
+                Ok(Some(clerk)) => Diagnosis::Started { clerk },
+                Ok(None) => Diagnosis::Due(self.deadline.min(cx.now + DIAGNOSIS_DELAY)),
                 // The operation can still succeed. The next one that needs a clerk shows the error.
                 Err(_) => Diagnosis::Off,
             };
@@ -183,7 +252,9 @@ impl Operation {
 
     /// Returns an encoded error if the store has no groups, or the time is over.
     fn failure<M: Wire>(&self, host: &Host<M>, now: Instant) -> Option<Vec<u8>> {
-        let doubt = if self.op.is_read() {
+        let doubt = if self.clerk.is_none() {
+            " The command wasn't sent, because earlier ones have failed."
+        } else if self.op.is_read() {
             ""
         } else {
             " The write may have happened, or may still happen."
@@ -193,7 +264,8 @@ impl Operation {
             && config.groups.is_empty()
         {
             // The last group may have applied the write before it learned that it has left.
-            let doubt = if host.has_asked_group(self.clerk) { doubt } else { "" };
+            let has_asked = self.clerk.is_some_and(|it| host.has_asked_group(it));
+            let doubt = if has_asked { doubt } else { "" };
             let (num, gid) = (config.num.get(), GROUPS[0].get());
             return Some(resp::error(&format!(
                 "CLUSTERDOWN configuration {num} has no groups.{doubt} Add one with JOIN {gid}"
@@ -223,3 +295,6 @@ fn owner_hint(op: &kv::Op, config: &Config) -> String {
         _ => format!("Configuration {num} gives shard {shard} to no group. Test your lab 4A"),
     }
 }
+
+#[cfg(test)]
+mod tests;

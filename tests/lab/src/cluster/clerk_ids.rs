@@ -36,8 +36,8 @@ impl ClerkIds {
         let number = (self.used + 1) * u64::from(self.layout.servers()) + u64::from(self.server);
         let Ok(number) = u16::try_from(number) else {
             return Err(format!(
-                "this server has created {} clerks, and has no node ID for another one. Stop the \
-                 cluster, and delete its data directory",
+                "this server has created {} clerks, and has no node ID for another one. Use the \
+                 port of another server, or stop the cluster and delete its data directory",
                 self.used
             ));
         };
