@@ -41,6 +41,7 @@ fn a_hand_out_runs_the_students_own_cluster() {
     let said = failure(&student, &["SET", "bug", "1"]);
     assert!(said.contains("my own bug") && said.contains("has panicked"), "{said}");
 
+    the_script_of_the_readme_passes(&student);
     the_chapter_quotes_real_output(&student);
     answered_appends_survive_kills(&student);
 }
@@ -74,6 +75,18 @@ fn tests_do_not_compile_the_cluster(student: &Student) {
         tree.lines().any(|line| line.starts_with("runtime "))
     };
     assert!(!has_runtime(&[]) && has_runtime(&["--features", "cluster"]));
+}
+
+fn the_script_of_the_readme_passes(student: &Student) {
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    let script = readme.split("```").find(|it| it.contains("KvLab::test(")).unwrap();
+    let own = "KvImpl::of::<lab3::Lab>()";
+    assert!(readme.contains(own));
+    let script = script.strip_prefix("rust").unwrap().replace("KvImpl::reference()", own);
+    student.write("tests/own.rs", &format!("#[test]\nfn own() {{{script}}}\n"));
+    // With this feature, the libraries are compiled already.
+    let said = student.cargo(&["test", "--test", "own", "--features", "cluster"]);
+    assert!(said.contains(" 1 passed"), "{said}");
 }
 
 fn a_port_in_use_is_named(student: &Student) {

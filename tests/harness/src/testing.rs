@@ -1,7 +1,10 @@
 //! Runs a script as a test of its own, with the checks that a scenario gets.
 
+// All functions are generic or inline, so only a crate that calls them compiles them.
+
 use crate::Outcome;
 use crate::kv_cluster::{self, KvCluster, KvImpl, KvLab};
+use crate::kvsrv_cluster::{KvsrvCluster, KvsrvImpl, KvsrvLab};
 use crate::raft_cluster::{self, RaftCluster, RaftImpl, RaftLab};
 use crate::run::{Options, Report, Testbed, rerun_with_full_checks, run_script};
 use crate::scenario::{Scenario, ScriptFuture};
@@ -49,6 +52,7 @@ impl RaftLab {
     /// Splits the servers into groups that can't reach each other. They still count as
     /// [connected](Self::is_connected), so a leader in a minority may get commands. Added in
     /// version 0.6.0.
+    #[inline]
     pub fn partition(&self, groups: &[Vec<usize>]) {
         let ids: Vec<Vec<NodeId>> =
             groups.iter().map(|group| group.iter().map(|it| it.node()).collect()).collect();
@@ -56,6 +60,7 @@ impl RaftLab {
     }
 
     /// Ends a partition. Added in version 0.6.0.
+    #[inline]
     pub fn heal(&self) {
         self.world(World::heal);
     }
@@ -108,13 +113,48 @@ impl ShardLab {
 
     /// Splits nodes into sets that can't reach each other. All other nodes stay connected. Added
     /// in version 0.6.0.
+    #[inline]
     pub fn partition(&self, sets: &[Vec<NodeId>]) {
         self.world(|world| world.partition(sets));
     }
 
     /// Ends a partition. Added in version 0.6.0.
+    #[inline]
     pub fn heal(&self) {
         self.world(World::heal);
+    }
+}
+
+impl KvsrvLab {
+    /// Runs a script on a new cluster for each seed. Added in version 0.7.0.
+    ///
+    /// A solution with replicas starts with one group. The checks are those of [`KvLab::test`].
+    ///
+    /// ```
+    /// use harness::kv_cluster::Setup;
+    /// use harness::kvsrv_cluster::{KvsrvImpl, KvsrvLab};
+    /// # type MyLab = harness::kvsrv_cluster::ReferenceKvsrv<raft::Raft>;
+    ///
+    /// KvsrvLab::test(KvsrvImpl::of_rsm::<MyLab>(), &Setup::new(3), 0..3, |lab| async move {
+    ///     lab.submitter().increment().await?;
+    ///     lab.check_counters(&lab.servers()).await.map(drop)
+    /// });
+    /// ```
+    ///
+    /// # Panics
+    /// If there are no seeds, or if a run fails or panics. The message gives the seed, the reason,
+    /// and the path of a page in the temporary directory that shows the run.
+    #[track_caller]
+    pub fn test<F>(
+        solution: KvsrvImpl,
+        setup: &kv_cluster::Setup,
+        seeds: Range<u64>,
+        script: impl Fn(Self) -> F,
+    ) where
+        F: Future<Output = Outcome> + 'static,
+    {
+        let cluster = |seed, trace| KvsrvCluster::new(solution, setup.clone(), 1, seed, trace);
+        test_seeds(seeds, &cluster, &|lab| Box::pin(script(lab)));
     }
 }
 
@@ -143,6 +183,7 @@ fn test_seeds<C: Testbed>(
 }
 
 /// Writes the page of a run, and returns a line that says where it is.
+#[inline]
 fn write_page(report: &Report) -> String {
     // Each test runs in a thread with its name, so the pages of two tests get different paths.
     #[expect(clippy::disallowed_methods, reason = "only the name of the page depends on it")]

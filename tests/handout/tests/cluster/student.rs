@@ -83,6 +83,10 @@ impl Student {
         handout::solve_lab3(&root(), &self.lab).unwrap();
     }
 
+    pub fn write(&self, file: &str, text: &str) {
+        fs::write(self.lab.join(file), text).unwrap();
+    }
+
     pub fn edit(&self, file: &str, old: &str, new: &str) {
         let text = fs::read_to_string(self.lab.join(file)).unwrap();
         assert!(text.contains(old), "`{old}` is missing in {file}");
