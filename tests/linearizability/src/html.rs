@@ -118,6 +118,13 @@ impl<'a, M: Model> Page<'a, M> {
         escape(&self.model.describe(&operation.op, operation.ret()))
     }
 
+    /// Returns the escaped name of an operation's client.
+    fn client(&self, place: usize) -> String {
+        let name = self.violation.clients.get(place);
+        // The history may have grown since it was checked.
+        name.map_or_else(|| self.history[place].client.to_string(), |name| escape(name))
+    }
+
     /// Writes the list of the operations that conflict.
     fn list(&self, out: &mut String) {
         *out += "<ol>\n";
@@ -131,7 +138,7 @@ impl<'a, M: Model> Page<'a, M> {
                 "<li class=\"{class}\"><button data-to=\"op{place}\">\
                  <span class=\"badge\">{badge}</span>\
                  <code>client {} [{}..{end}] {}</code></button></li>",
-                it.client,
+                self.client(*place),
                 it.call,
                 self.what(*place),
             );
@@ -158,12 +165,13 @@ impl<'a, M: Model> Page<'a, M> {
         *out += "</p>\n";
     }
 
-    /// Returns the lane of each client.
-    fn lanes(&self) -> BTreeMap<u64, Lane> {
-        let mut lanes: BTreeMap<u64, Lane> = BTreeMap::new();
+    /// Returns the lane of each client, by the length of its name and its name: 9 precedes 10.
+    fn lanes(&self) -> BTreeMap<(usize, String), Lane> {
+        let mut lanes: BTreeMap<(usize, String), Lane> = BTreeMap::new();
         for place in &self.drawn {
             let it = &self.history[*place];
-            let (rows, operations) = lanes.entry(it.client).or_default();
+            let client = self.client(*place);
+            let (rows, operations) = lanes.entry((client.len(), client)).or_default();
             let is_free = |end: &Option<u64>| end.is_some_and(|end| end <= it.call);
             let row = rows.iter().position(is_free).unwrap_or(rows.len());
             rows.resize(rows.len().max(row + 1), None);
@@ -207,7 +215,7 @@ impl<'a, M: Model> Page<'a, M> {
         *out += "</div>\n";
         let (from, to) = self.span(self.violation.operation);
         let _ = writeln!(out, "<div id=\"span\" style=\"--a:{from};--b:{to}\"></div>");
-        for (client, (rows, operations)) in self.lanes() {
+        for ((_, client), (rows, operations)) in self.lanes() {
             let _ = writeln!(
                 out,
                 "<div class=\"lane\" style=\"--rows:{}\">\
@@ -237,8 +245,12 @@ impl<'a, M: Model> Page<'a, M> {
             class = format!("{class} {mark}");
             text = format!("<span class=\"badge\">{badge}</span>{what}");
         }
-        let mut tip =
-            format!("#{} client {}\n{what}\ncalled at {}, ", place + 1, it.client, it.call);
+        let mut tip = format!(
+            "#{} client {}\n{what}\ncalled at {}, ",
+            place + 1,
+            self.client(place),
+            it.call
+        );
         let _ = match it.returned() {
             Some(at) => write!(tip, "returned at {at}"),
             None => write!(tip, "never returned"),

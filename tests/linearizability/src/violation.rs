@@ -85,12 +85,20 @@ pub struct Violation {
     pub order: Vec<usize>,
     /// The conflict in one or two sentences.
     pub explanation: String,
-    /// The descriptions of `operation`, the witnesses and the end of `order`.
-    lines: Lines,
+    templates: Templates,
+    /// The name of the client of each operation in the history.
+    pub(super) clients: Vec<String>,
 }
 
+/// In a template, the index of an operation between two of these stands for the name of its client.
+/// Two in a row stand for the character itself.
+const SLOT: &str = "\0";
+
+/// The explanation, and the descriptions of the operation, the witnesses and the end of the order,
+/// with [slots](SLOT) for the names of clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Lines {
+struct Templates {
+    explanation: String,
     operation: String,
     witnesses: Vec<String>,
     order: Vec<String>,
@@ -117,13 +125,25 @@ impl Violation {
             is_new
         });
         let line = |place: &usize| line(model, history, *place);
-        let lines = Lines {
+        let templates = Templates {
+            explanation,
             operation: line(&operation),
             witnesses: witnesses.iter().map(line).collect(),
             order: order[order.len().saturating_sub(SHOWN)..].iter().map(line).collect(),
         };
         let part = model.part(&history[operation].op).into_owned();
-        Self { part, reason, operation, witnesses, order, explanation, lines }
+        let clients: Vec<String> = history.iter().map(|it| it.client.to_string()).collect();
+        let explanation = fill(&templates.explanation, &clients);
+        Self { part, reason, operation, witnesses, order, explanation, templates, clients }
+    }
+
+    /// Replaces the numbers of clients by names: in the explanation, the report and the
+    /// [page](crate::html()). `name` gets the index of an operation. Added in version 0.7.0.
+    pub fn name_clients(&mut self, name: impl Fn(usize) -> String) {
+        for (place, client) in self.clients.iter_mut().enumerate() {
+            *client = name(place);
+        }
+        self.explanation = fill(&self.templates.explanation, &self.clients);
     }
 
     /// Explains a search that found no order.
@@ -161,7 +181,7 @@ impl Violation {
             "{} returned at {at}, but no order of the operations until then allows that; the \
              longest valid order leads to the state {}{}",
             sentence(model, history, blocked),
-            model.describe_state(&state),
+            literal(&model.describe_state(&state)),
             writer
                 .map(|place| format!(", after {}", sentence(model, history, place)))
                 .unwrap_or_default(),
@@ -171,18 +191,36 @@ impl Violation {
     }
 }
 
-/// Describes an operation within a sentence, for example as `client 3's get -> "a"`.
-pub(super) fn sentence<M: Model>(model: &M, history: &[OperationOf<M>], place: usize) -> String {
-    let it = &history[place];
-    format!("client {}'s {}", it.client, model.describe(&it.op, it.ret()))
+/// Returns a template without slots.
+fn literal(text: &str) -> String {
+    text.replace(SLOT, &SLOT.repeat(2))
 }
 
-/// Describes an operation in a line of its own, with its number and its times.
+/// Puts the names of clients into a template.
+fn fill(template: &str, clients: &[String]) -> String {
+    let mut text = String::new();
+    for (position, piece) in template.split(SLOT).enumerate() {
+        if position % 2 == 0 {
+            text += piece;
+        } else {
+            text += piece.parse().map_or(SLOT, |place: usize| &clients[place]);
+        }
+    }
+    text
+}
+
+/// Returns the template for an operation within a sentence, such as `client 3's get -> "a"`.
+pub(super) fn sentence<M: Model>(model: &M, history: &[OperationOf<M>], place: usize) -> String {
+    let it = &history[place];
+    format!("client {SLOT}{place}{SLOT}'s {}", literal(&model.describe(&it.op, it.ret())))
+}
+
+/// Returns the template for an operation in a line of its own, with its number and its times.
 fn line<M: Model>(model: &M, history: &[OperationOf<M>], place: usize) -> String {
     let it = &history[place];
     let end = it.returned().map_or_else(|| "never".to_string(), |at| at.to_string());
-    let what = model.describe(&it.op, it.ret());
-    format!("#{} client {} [{}..{end}] {what}", place + 1, it.client, it.call)
+    let what = literal(&model.describe(&it.op, it.ret()));
+    format!("#{} client {SLOT}{place}{SLOT} [{}..{end}] {what}", place + 1, it.call)
 }
 
 impl fmt::Display for Violation {
@@ -192,16 +230,56 @@ impl fmt::Display for Violation {
             write!(f, " in the operations on {}", super::kv::short(&self.part))?;
         }
         writeln!(f, "\n  {}", self.explanation)?;
-        writeln!(f, "does not fit into any order:\n  {}", self.lines.operation)?;
-        if !self.lines.witnesses.is_empty() {
+        writeln!(
+            f,
+            "does not fit into any order:\n  {}",
+            fill(&self.templates.operation, &self.clients)
+        )?;
+        if !self.templates.witnesses.is_empty() {
             writeln!(f, "conflicts with:")?;
         }
-        self.lines.witnesses.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
-        match (self.order.len(), self.lines.order.len()) {
+        self.templates
+            .witnesses
+            .iter()
+            .try_for_each(|line| writeln!(f, "  {}", fill(line, &self.clients)))?;
+        match (self.order.len(), self.templates.order.len()) {
             (0, _) => writeln!(f, "no operation returned before it"),
             (all, shown) if all == shown => writeln!(f, "valid order before it:"),
             (all, shown) => writeln!(f, "valid order before it (last {shown} of {all}):"),
         }?;
-        self.lines.order.iter().try_for_each(|line| writeln!(f, "  {line}"))
+        self.templates
+            .order
+            .iter()
+            .try_for_each(|line| writeln!(f, "  {}", fill(line, &self.clients)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Kv, KvOp, Operation, Verdict, check_kv, html};
+
+    #[test]
+    fn names_replace_the_numbers_of_clients_but_no_data() {
+        let history = [
+            Operation::completed(1, KvOp::append("k", "client 1"), 1, 2, String::new()),
+            Operation::completed(1, KvOp::get("k"), 3, 4, String::new()),
+        ];
+        let Verdict::NotLinearizable(mut it) = check_kv(&history, 1_000).verdict else { panic!() };
+        it.name_clients(|place| ["n5", "<n6>"][place].to_string());
+        let text = it.to_string();
+        assert!(
+            text.contains(r#"<n6>'s get -> "" misses client n5's append "client 1""#),
+            "{text}"
+        );
+        assert!(text.contains("#1 client n5 [1..2]"), "{text}");
+        let page = html(&Kv, &history, &it);
+        assert!(page.contains(">client &lt;n6&gt;</span>") && !page.contains("<n6>"));
+    }
+
+    #[test]
+    fn the_text_of_a_model_has_no_slots() {
+        let text = format!("{SLOT}0{SLOT}{SLOT}");
+        assert_eq!(fill(&literal(&text), &[]), text);
     }
 }
