@@ -2,7 +2,7 @@
 
 use crate::faults::{FaultPeriod, FaultTracker};
 use crate::messages::{Kinds, NameTable, duplicated_messages};
-use crate::page::{Call, Failure, Lane, Page, Role, ServerState};
+use crate::page::{Call, Failure, Lane, Mark, Page, Role, ServerState};
 use labrpc::{Event, NodeId, Record, SimTime};
 use serde::{Serialize, Serializer};
 
@@ -33,6 +33,7 @@ pub struct Data<'a> {
     states: &'a [ServerState],
     commands: &'a [String],
     calls: &'a [Call<'a>],
+    marks: &'a [Mark],
     hidden_notes: &'a [&'a str],
 }
 
@@ -61,7 +62,7 @@ struct Records {
 }
 
 impl<'a> Data<'a> {
-    pub fn of(page: &'a Page<'a>) -> Self {
+    pub fn of(page: &'a Page<'a>, marks: &'a [Mark]) -> Self {
         let mut tables = Tables::default();
         let records = tables.records(page);
         let end = (page.duration.as_nanos() as u64).max(1); // The page divides by it.
@@ -85,6 +86,7 @@ impl<'a> Data<'a> {
             states: &page.states,
             commands: page.commands,
             calls: &page.calls,
+            marks,
             hidden_notes: &page.hidden_notes,
         }
     }

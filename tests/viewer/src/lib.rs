@@ -43,7 +43,7 @@ mod faults;
 mod messages;
 mod page;
 
-pub use page::{Call, Failure, Lane, LogChange, Page, Role, ServerState};
+pub use page::{Call, Failure, Lane, LogChange, Mark, Page, Role, ServerState};
 
 use labrpc::{Process, World, simulation};
 use std::io;

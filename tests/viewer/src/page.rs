@@ -14,12 +14,13 @@ const STYLE: [&str; 2] = [
     linearizability::PAGE_STYLE,
     include_str!("page/page.css"),
 ];
-const SCRIPT: [&str; 9] = [
+const SCRIPT: [&str; 10] = [
     include_str!("page/data.js"),
     include_str!("page/servers.js"),
     include_str!("page/shards.js"),
     include_str!("page/terms.js"),
     include_str!("page/picture.js"),
+    include_str!("page/marks.js"),
     include_str!("page/axis.js"),
     include_str!("page/panels.js"),
     include_str!("page/search.js"),
@@ -126,6 +127,20 @@ pub struct Call<'a> {
     pub is_read: bool,
 }
 
+/// An operation that explains a failure, by its position in [`Page::calls`]. Added in version
+/// 0.7.0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "kind", content = "call")]
+#[non_exhaustive]
+pub enum Mark {
+    /// The operation has got a wrong reply.
+    WrongReply(usize),
+    /// The operation conflicts with the wrong reply.
+    Conflict(usize),
+    /// The operation should have returned.
+    Stuck(usize),
+}
+
 /// The role of a replicated server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -211,7 +226,14 @@ impl<'a> Page<'a> {
 
     /// Returns the page as HTML.
     pub fn html(&self) -> String {
-        let data = serde_json::to_string(&Data::of(self)).expect("the data is valid JSON");
+        self.html_with_marks(&[])
+    }
+
+    /// Returns the page as HTML, with marked operations whose clients get the first lanes. The page
+    /// of a failure opens at the first mark. Ignores marks of operations that don't exist. Added in
+    /// version 0.7.0.
+    pub fn html_with_marks(&self, marks: &[Mark]) -> String {
+        let data = serde_json::to_string(&Data::of(self, marks)).expect("the data is valid JSON");
         let seed = self.seed.map(|seed| format!(", seed {seed}")).unwrap_or_default();
         let title = self.title.clone() + &seed;
         let parts = [

@@ -76,13 +76,18 @@ function stepNote(by) {
 // the quiet time before the first election.
 function showFailure() {
   if (failureRecord === null) return;
+  if (openingMark()) return showMark(openingMark());
   const firstTimer = firstPosition(failureRecord, (record) => records.at[record] > 0);
   const before = records.at[Math.max(firstTimer, failureRecord - 150)];
   const span = Math.min(2e9, Math.max(2e7, (run.failure.at - before) * 1.35));
-  // If the run goes on, as after a move gets stuck, then what follows matters too.
-  const share = run.end - run.failure.at > span ? 0.4 : 0.8;
-  setPeriod(run.failure.at - span * share, span);
-  goTo(failureRecord);
+  showMoment(run.failure.at, span, failureRecord);
+}
+
+// Shows a period of which `share` lies before `time`, with the cursor at a record. If the run goes
+// on, as after a move gets stuck, then what follows matters too.
+function showMoment(time, span, record, share = run.end - time > span ? 0.4 : 0.8) {
+  setPeriod(time - span * share, span);
+  goTo(record);
 }
 
 // ---- the address ----------------------------------------------------------------------------------
@@ -295,7 +300,8 @@ function layOut() {
   view.lanes = lanes.filter((lane) => !view.hiddenLanes.has(lane.node));
   const scroller = byId("scroller");
   const room = scroller.clientHeight;
-  view.laneHeight = Math.floor(Math.min(140, Math.max(72, room / Math.max(1, view.lanes.length))));
+  const least = markedCalls.length ? 60 : 72; // Marked clients must leave room for their servers.
+  view.laneHeight = Math.floor(Math.min(140, Math.max(least, room / Math.max(1, view.lanes.length))));
   scroller.style.overflowY = view.lanes.length * view.laneHeight > room ? "scroll" : "hidden";
   const width = view.printing ? 1040 : scroller.clientWidth;
   view.width = Math.max(200, width - NAMES - 1);
@@ -334,9 +340,13 @@ function start() {
     byId("property").textContent = problem.property;
     byId("facts").textContent = problem.facts;
     byId("to-failure").hidden = !run.failure;
+    byId("marks").append(...markButtons());
+    const isLong = markedCalls.length > 0 || problem.facts.split("\n").length > 3;
+    document.body.classList.toggle("long-failure", isLong);
   }
   picture.setAttribute("aria-label", `${run.nodes.length} nodes, ${count} records in ${durationText(run.end)}. `
     + "Press j and k to step from event to event, and ? to see all keys.");
+  arrangeLanes();
   showChoices();
   view.cursor = count ? lastEvent() : 0;
   layOut();

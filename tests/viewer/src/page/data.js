@@ -60,8 +60,10 @@ lanes.sort((a, b) => (a.cluster ?? 1e9) - (b.cluster ?? 1e9) || a.node - b.node)
 const laneOf = new Array(run.nodes.length);
 for (const lane of lanes) laneOf[lane.node] = lane;
 
+const notesWithoutLane = [];
 for (let record = 0; record < count; record++) {
   const lane = laneOf[records.node[record]];
+  if (!lane && records.event[record] === "note") notesWithoutLane.push(record);
   if (!lane) continue;
   lane.records.push(record);
   const isMark = ["note", "boot", "crash", "disk lost"].includes(records.event[record]);
@@ -70,7 +72,7 @@ for (let record = 0; record < count; record++) {
 for (const period of run.faults) laneOf[period.node].faults.push(period);
 for (const call of run.calls) laneOf[call.node]?.calls.push(call);
 
-const notes = lanes.flatMap((lane) => lane.notes).sort((a, b) => a - b);
+const notes = lanes.flatMap((lane) => lane.notes).concat(notesWithoutLane).sort((a, b) => a - b);
 
 // The first record of the step after which the run failed. Messages that were lost or duplicated when
 // that step sent them have later numbers.

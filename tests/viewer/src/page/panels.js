@@ -109,7 +109,8 @@ function showServers() {
     panel.hidden = true;
     return;
   }
-  shownCluster = chosenCluster ?? laneOf[records.node[view.cursor]]?.cluster ?? shownCluster;
+  const [receiver, sender] = [records.node, records.from].map((column) => laneOf[column[view.cursor]]);
+  shownCluster = chosenCluster ?? receiver?.cluster ?? sender?.cluster ?? shownCluster;
   const event = count ? records.number[view.cursor] : 0;
   const servers = run.clusters[shownCluster].nodes.map((node) =>
     ({ lane: laneOf[node], state: stateAfter(laneOf[node], event) }));
@@ -205,6 +206,8 @@ function showNames() {
     click: () => step(1, lane),
   }, element("b", {}, lane.name), element("small", {}, lane.label)));
   byId("names").replaceChildren(...names);
+  const hidden = view.hiddenLanes.size;
+  byId("lanes").querySelector("summary").textContent = hidden ? `Lanes (${hidden} hidden)` : "Lanes";
 }
 
 // A checkbox that hides or shows a member of `hidden`.

@@ -459,7 +459,9 @@ function drawPicture() {
     nameFaults(cx, lane);
     drawProgress(cx, lane);
     drawNotes(cx, lane);
+    drawMarkedCalls(cx, lane);
   }
+  drawAdversary(cx, height);
   if (run.failure) drawMoment(cx, run.failure.at, colours.bad, height, [5, 3]);
   drawCursor(cx, height);
   if (isMessage(view.cursor) && isShown(view.cursor)) drawMessage(cx, view.cursor, true);
