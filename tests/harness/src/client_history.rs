@@ -41,6 +41,62 @@ pub(crate) fn seconds(at: SimTime) -> f64 {
     at.as_nanos() as f64 / 1e9
 }
 
+// Only failures need the inline functions, so their callers compile them, without optimisation.
+
+/// Cites an operation of a wrong history in a failure. The [page](crate::viewer) marks the cited
+/// operations, and takes the first for the one with the wrong reply.
+#[inline]
+pub(crate) fn cite_conflicting(node: NodeId, began: SimTime, ended: Option<SimTime>) -> String {
+    let ended = ended.map_or("now".to_string(), |at| format!("{:.6} s", seconds(at)));
+    format!("client {node}, from {:.6} s to {ended}", seconds(began))
+}
+
+/// Cites an open operation in a failure. The [page](crate::viewer) marks it as stuck.
+#[inline]
+pub(crate) fn cite_stuck(node: NodeId, began: SimTime) -> String {
+    format!("client {node} has waited since {:.3} s", seconds(began))
+}
+
+/// A client whose latest operation hasn't returned.
+pub(crate) struct Waiter {
+    pub node: NodeId,
+    pub began: SimTime,
+    pub op: String,
+    /// How many operations of this client have returned.
+    pub done: usize,
+}
+
+/// Lists clients, starting with the one that has waited longest. With a world, leaves out crashed
+/// clients, and tells those that are stuck from those that still get replies.
+#[inline]
+pub(crate) fn list_waiters(
+    mut waiters: Vec<Waiter>,
+    world: Option<&World<Node>>,
+) -> Option<String> {
+    if let Some(world) = world {
+        waiters.retain(|it| world.node(it.node).is_some());
+    }
+    let mut parts = Vec::new();
+    while parts.len() < MAX_LISTED
+        && let Some(oldest) = (0..waiters.len()).min_by_key(|it| waiters[*it].began)
+    {
+        let Waiter { node, began, op, done } = waiters.remove(oldest);
+        if done == 0 || world.is_none_or(|world| world.now().since(began) >= SHORT_WAIT) {
+            parts.push(format!("{} for {op}", cite_stuck(node, began)));
+        } else {
+            parts.push(format!(
+                "client {node} isn't stuck: it has done {done} operations, and began {op} at \
+                 {:.3} s",
+                seconds(began)
+            ));
+        }
+    }
+    if !waiters.is_empty() {
+        parts.push(format!("and {} more", waiters.len()));
+    }
+    (!parts.is_empty()).then(|| parts.join("; "))
+}
+
 impl<M: Model> ClientHistory<M> {
     /// Creates the empty history of a service that should behave like `model`.
     pub fn new(model: M) -> Self {
@@ -108,19 +164,14 @@ impl<M: Model> ClientHistory<M> {
     pub fn outcome(&self, verdict: Verdict) -> Outcome {
         match verdict {
             Verdict::Linearizable => Ok(()),
-            Verdict::NotLinearizable(violation) => {
+            Verdict::NotLinearizable(mut violation) => {
+                violation.name_clients(|operation| self.times[operation].node.to_string());
                 let mut text = violation.to_string().trim_end().to_string();
                 for &operation in std::iter::once(&violation.operation).chain(&violation.witnesses)
                 {
-                    let (times, client) =
-                        (&self.times[operation], self.operations()[operation].client);
-                    let ended =
-                        times.ended.map_or("now".to_string(), |at| format!("{:.6} s", seconds(at)));
-                    let (node, began) = (times.node, seconds(times.began));
-                    let _ = write!(
-                        text,
-                        "\n  in the trace: client {client} is {node}, from {began:.6} s to {ended}"
-                    );
+                    let Times { node, began, ended, .. } = self.times[operation];
+                    let cited = cite_conflicting(node, began, ended);
+                    let _ = write!(text, "\n  in the trace: #{} is at {cited}", operation + 1);
                 }
                 let Times { ended, event, .. } = self.times[violation.operation];
                 let nanos = ended.map_or(0, SimTime::as_nanos);
@@ -136,41 +187,31 @@ impl<M: Model> ClientHistory<M> {
     where
         M::Op: Debug,
     {
-        self.list_waiting(&|_| true)
-    }
-
-    /// Does what [`waiting`](Self::waiting) does, but tells clients that are stuck from those that still get replies.
-    pub(crate) fn waiting_in(&self, world: &World<Node>) -> Option<String> {
-        self.list_waiting(&|began| world.now().since(began) >= SHORT_WAIT)
+        list_waiters(self.waiters(), None)
     }
 
     /// Describes the operation that has been open for the longest time, if that is seconds.
     pub(crate) fn stuck_in(&self, world: &World<Node>) -> Option<String> {
         let mut all = self.times.iter().zip(self.operations());
         let (times, operation) = all.find(|(times, _)| times.ended.is_none())?;
-        let (node, began, op) = (times.node, seconds(times.began), &operation.op);
+        let (node, began, op) = (times.node, times.began, &operation.op);
         (world.now().since(times.began) >= 10 * SHORT_WAIT)
-            .then(|| format!("the clerk of {node} has waited since {began:.3} s for {op:?}"))
+            .then(|| format!("{} for {op:?}", cite_stuck(node, began)))
     }
 
-    fn list_waiting(&self, is_stuck: &dyn Fn(SimTime) -> bool) -> Option<String> {
-        let all = self.times.iter().zip(self.operations());
-        let open: Vec<_> = all.filter(|(times, _)| times.ended.is_none()).collect();
-        let listed = open.iter().take(MAX_LISTED).map(|(times, operation)| {
-            let (client, op, node) = (operation.client, &operation.op, times.node);
-            let began = seconds(times.began);
-            let done = self.times.iter().filter(|it| it.node == node && it.ended.is_some()).count();
-            if done == 0 || is_stuck(times.began) {
-                format!("client {client} ({node}) has waited since {began:.3} s for {op:?}")
-            } else {
-                format!("client {client} ({node}) isn't stuck: it has done {done} operations, and began {op:?} at {began:.3} s")
+    /// Returns the clients that are waiting for a reply.
+    pub(crate) fn waiters(&self) -> Vec<Waiter> {
+        let mut waiters = Vec::new();
+        for (place, &Times { node, began, ended, .. }) in self.times.iter().enumerate() {
+            // A client that has restarted doesn't wait for its earlier operation.
+            if ended.is_some() || self.times[place + 1..].iter().any(|it| it.node == node) {
+                continue;
             }
-        });
-        let mut text = listed.collect::<Vec<_>>().join("; ");
-        if open.len() > MAX_LISTED {
-            let _ = write!(text, "; and {} more", open.len() - MAX_LISTED);
+            let done = self.times.iter().filter(|it| it.node == node && it.ended.is_some()).count();
+            let op = format!("{:?}", self.operations()[place].op);
+            waiters.push(Waiter { node, began, op, done });
         }
-        (!open.is_empty()).then_some(text)
+        waiters
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) use lab::{check_disk, check_group};
 pub use reference::{KvClerkNode, ReferenceKv};
 
 use crate::Outcome;
-use crate::client_history::ClientHistory;
+use crate::client_history::{ClientHistory, list_waiters};
 use crate::node::{AnyMessage, Cx, Node};
 use crate::raft_cluster::show_config;
 use crate::run::{Options, Testbed};
@@ -185,12 +185,14 @@ impl Testbed for KvCluster {
         self.calls.operations()
     }
 
+    #[inline]
     fn client_calls(&self) -> Vec<ClientCall> {
         self.calls.client_calls()
     }
 
+    #[inline]
     fn waiting(&self) -> Option<String> {
-        self.calls.waiting_in(self.world())
+        list_waiters(self.calls.waiters(), Some(self.world()))
     }
 
     fn check_histories(&self) -> Outcome {

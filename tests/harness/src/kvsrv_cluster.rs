@@ -27,7 +27,7 @@ pub use lock::LockHandle;
 pub use reference::ReferenceKvsrv;
 
 use crate::Outcome;
-use crate::client_history::ClientHistory;
+use crate::client_history::{ClientHistory, Waiter, cite_conflicting, list_waiters};
 use crate::kv_cluster::{Setup, show_service_config};
 use crate::run::{Options, Testbed};
 use crate::scenario::Scenario;
@@ -62,6 +62,8 @@ pub struct KvsrvCluster {
     /// The number of clients that have been added.
     clients: u64,
     calls: ClientHistory<Register>,
+    /// The operations of submitters and controllers, which have checks of their own.
+    other_calls: Vec<ClientCall>,
     increments: Increments,
     configs: Configs,
     locks: Handles,
@@ -80,6 +82,7 @@ impl KvsrvCluster {
             single: None,
             clients: 0,
             calls: ClientHistory::new(Register),
+            other_calls: Vec::new(),
             increments: Increments::default(),
             configs: Configs::default(),
             locks: Handles::default(),
@@ -108,6 +111,42 @@ impl KvsrvCluster {
         self.groups.push(servers);
         gid
     }
+
+    /// Records that an operation of a submitter or a controller begins. Returns its position.
+    #[inline]
+    fn begin_other(&mut self, node: NodeId, what: String, is_read: bool) -> usize {
+        let began = self.simulation.world().now();
+        self.other_calls.push(ClientCall { node, began, ended: None, what, is_read });
+        self.other_calls.len() - 1
+    }
+
+    #[inline]
+    fn end_other(&mut self, position: usize, reply: &str) {
+        let call = &mut self.other_calls[position];
+        call.ended = Some(self.simulation.world().now());
+        call.what = format!("{} -> {reply}", call.what);
+    }
+
+    /// Returns the lines of a failure that cite a wrong reply and the operation that it contradicts.
+    #[inline]
+    fn cite_others(&self, wrong: usize, earlier: usize) -> String {
+        let line = |position: usize| {
+            let ClientCall { node, began, ended, what, .. } = &self.other_calls[position];
+            format!("\n  in the trace: {what} is at {}", cite_conflicting(*node, *began, *ended))
+        };
+        line(wrong) + &line(earlier)
+    }
+
+    #[inline]
+    fn waiters(&self) -> Vec<Waiter> {
+        let mut waiters = self.calls.waiters();
+        for call in self.other_calls.iter().filter(|it| it.ended.is_none()) {
+            let (node, began) = (call.node, call.began);
+            let done = self.other_calls.iter().filter(|it| it.node == node && it.ended.is_some());
+            waiters.push(Waiter { node, began, op: call.what.clone(), done: done.count() });
+        }
+        waiters
+    }
 }
 
 impl Testbed for KvsrvCluster {
@@ -131,8 +170,9 @@ impl Testbed for KvsrvCluster {
         &mut self.simulation
     }
 
+    #[inline]
     fn client_calls(&self) -> Vec<ClientCall> {
-        self.calls.client_calls()
+        [&self.calls.client_calls()[..], &self.other_calls].concat()
     }
 
     fn operations(&self) -> u64 {
@@ -144,7 +184,7 @@ impl Testbed for KvsrvCluster {
         let world = self.simulation.world();
         match (self.locks.describe(&self.calls), self.calls.stuck_in(world)) {
             (Some(locks), Some(clerk)) => Some(format!("{clerk}; {locks}")),
-            (locks, _) => locks.or_else(|| self.calls.waiting_in(world)),
+            (locks, _) => locks.or_else(|| list_waiters(self.waiters(), Some(world))),
         }
     }
 

@@ -17,7 +17,7 @@ pub(crate) use moves::STUCK_NOTE;
 #[cfg(feature = "reference-shards")]
 pub use reference::{MasterClerkNode, ReferenceShardKv, ShardClerkNode};
 
-use crate::client_history::ClientHistory;
+use crate::client_history::{ClientHistory, list_waiters};
 use crate::kv_cluster::{KvTestbed, service_config, show_service_config};
 use crate::node::{AnyMessage, Cx, Node};
 use crate::property::Rule;
@@ -277,17 +277,19 @@ impl Testbed for ShardCluster {
         (self.calls.operations().len() + asked.sum::<usize>()) as u64
     }
 
+    #[inline]
     fn client_calls(&self) -> Vec<ClientCall> {
         let of_masters = self.masters.iter().flat_map(|master| master.calls.client_calls());
         self.calls.client_calls().into_iter().chain(of_masters).collect()
     }
 
+    #[inline]
     fn waiting(&self) -> Option<String> {
-        let of_masters =
-            self.masters.iter().filter_map(|master| master.calls.waiting_in(self.world()));
-        let all: Vec<String> =
-            self.calls.waiting_in(self.world()).into_iter().chain(of_masters).collect();
-        (!all.is_empty()).then(|| all.join("; "))
+        let mut waiters = self.calls.waiters();
+        for master in &self.masters {
+            waiters.append(&mut master.calls.waiters());
+        }
+        list_waiters(waiters, Some(self.world()))
     }
 
     fn complete_report(&self, report: &mut Report) {

@@ -3,13 +3,15 @@
 
 // All functions are inline. So their callers compile them, which is faster without optimisation.
 
+use crate::client_history::{cite_conflicting, cite_stuck};
+use crate::property::{FailureKind, Unsafe};
 use crate::run::Report;
 use crate::shard_cluster::STUCK_NOTE;
-use crate::simulation::state_history::{self, StateChange, StateHistory};
+use crate::simulation::state_history::{self, ClientCall, StateChange, StateHistory};
 use labrpc::{Event, NodeId, Record, SimTime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use viewer::{Call, Failure, Lane, LogChange, Page, Role, ServerState};
+use viewer::{Call, Failure, Lane, LogChange, Mark, Page, Role, ServerState};
 
 /// On the labs' unreliable network, messages arrive within 34 ms, except for reordered replies.
 const LATE: Duration = Duration::from_millis(34);
@@ -22,7 +24,7 @@ const HIDDEN_NOTES: [&str; 5] =
 ///
 /// Messages and faults come from the report's [trace](Report::trace), the servers' roles and logs
 /// from its [recorded states](Report::states). `command` is the command that replays the run; the
-/// page shows it.
+/// page shows it. The page marks the operations that the failure cites.
 ///
 /// ```
 /// # use harness::run::Report;
@@ -44,7 +46,42 @@ pub fn html(report: &Report, command: &str) -> String {
         duration: report.simulated,
         ..page(&report.trace, states, report.outcome.as_ref().err())
     };
-    page.html()
+    match &report.outcome {
+        Ok(()) => page.html(),
+        Err(failure) => page.html_with_marks(&marks(failure, &states.calls)),
+    }
+}
+
+/// Returns the operations that a failure cites, in its order. So the text and the page agree, also
+/// if a script has added to the text.
+#[inline]
+fn marks(failure: &crate::Failure, calls: &[ClientCall]) -> Vec<Mark> {
+    let citation = |it: &ClientCall| cite_conflicting(it.node, it.began, it.ended);
+    let citations: Vec<String> = calls.iter().map(citation).collect();
+    let (mut marks, mut stuck) = (Vec::new(), Vec::new());
+    for (start, _) in failure.facts.match_indices("client n") {
+        let text = &failure.facts[start..];
+        let is_stuck = |it: &ClientCall| {
+            it.ended.is_none() && text.starts_with(&cite_stuck(it.node, it.began))
+        };
+        if let Some(call) = citations.iter().position(|it| text.starts_with(it)) {
+            marks.push(if marks.is_empty() {
+                Mark::WrongReply(call)
+            } else {
+                Mark::Conflict(call)
+            });
+        } else if let Some(call) = calls.iter().position(is_stuck) {
+            stuck.push(Mark::Stuck(call));
+        }
+    }
+    // These checks cite nothing, but fail as soon as the reply arrives.
+    let of_one_reply = [Unsafe::Get, Unsafe::Reply, Unsafe::OwnResult, Unsafe::Configurations];
+    if marks.is_empty() && of_one_reply.iter().any(|it| it.name() == failure.property) {
+        let now = Some(SimTime::from_nanos(failure.nanos));
+        marks.extend(calls.iter().position(|it| it.ended == now).map(Mark::WrongReply));
+    }
+    marks.append(&mut stuck);
+    marks
 }
 
 /// Returns the page of a run, without what only the caller knows, such as its title.
@@ -68,7 +105,7 @@ pub(crate) fn page<'a>(
         kinds: kinds(trace),
         hidden_notes: HIDDEN_NOTES.to_vec(),
         failure: failure.map(|failure| Failure {
-            property: headline(&failure.property, trace),
+            property: headline(failure, trace),
             facts: failure.facts.clone(),
             event: failure.event,
             at: SimTime::from_nanos(failure.nanos),
@@ -82,7 +119,15 @@ pub(crate) fn page<'a>(
 
 /// Says what went wrong. The name of a property says what should have held.
 #[inline]
-fn headline(property: &str, trace: &[Record]) -> String {
+fn headline(failure: &crate::Failure, trace: &[Record]) -> String {
+    let property = failure.property.as_str();
+    // A script sees that a value is wrong, but the checker knows why.
+    if failure.kind() == FailureKind::Unsafe
+        && let Some((_, verdict)) = failure.facts.split_once("not linearizable (")
+        && let Some((reason, _)) = verdict.split_once(')')
+    {
+        return format!("not linearizable: {reason}");
+    }
     let is_stuck =
         |it: &Record| matches!(&it.event, Event::Note { what, .. } if what == STUCK_NOTE);
     let text = match property {

@@ -56,14 +56,18 @@ impl ControllerHandle {
     /// See [`Controller::init`].
     pub async fn init(&mut self, config: Config) {
         self.lab.cluster_mut().configs.given.push(config.clone());
+        let call = self.lab.cluster_mut().begin_other(self.id, "init".into(), false);
         self.controller.init(config).await;
+        self.lab.cluster_mut().end_other(call, "done");
     }
 
     /// Returns the current configuration. Fails if it is older than one that was returned before the call, or if its number
     /// has had another configuration.
     pub async fn query(&mut self) -> Outcome<Config> {
         let newest = self.lab.cluster().configs.returned.keys().next_back().copied();
+        let call = self.lab.cluster_mut().begin_other(self.id, "query".into(), true);
         let config = self.controller.query().await;
+        self.lab.cluster_mut().end_other(call, &config.num.to_string());
         let Configs { given, returned } = &mut self.lab.cluster_mut().configs;
         let (num, property) = (config.num, "configurations");
         ensure!(given.contains(&config), property, "no controller was given \"{config}\"");
@@ -78,12 +82,17 @@ impl ControllerHandle {
     /// See [`Controller::change_to`].
     pub async fn change_to(&mut self, config: Config) {
         self.lab.cluster_mut().configs.given.push(config.clone());
+        let call =
+            self.lab.cluster_mut().begin_other(self.id, format!("change_to {}", config.num), false);
         self.controller.change_to(config).await;
+        self.lab.cluster_mut().end_other(call, "done");
     }
 
     /// See [`Controller::recover`].
     pub async fn recover(&mut self) {
+        let call = self.lab.cluster_mut().begin_other(self.id, "recover".into(), false);
         self.controller.recover().await;
+        self.lab.cluster_mut().end_other(call, "done");
     }
 }
 

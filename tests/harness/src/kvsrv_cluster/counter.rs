@@ -56,8 +56,9 @@ impl StateMachine for Counter {
 #[derive(Default)]
 pub struct Increments {
     pub submitted: u64,
-    /// The increments that have succeeded, by the value that they returned.
-    counted: LiteMap<u64, Increment>,
+    /// The increments that have succeeded, by the value that they returned. Each has the position
+    /// of its call.
+    counted: LiteMap<u64, (Increment, usize)>,
 }
 
 impl Increments {
@@ -68,6 +69,7 @@ impl Increments {
 
 /// A client that submits increments to the servers of a [`Counter`].
 pub struct Submitter {
+    id: NodeId,
     lab: KvsrvLab,
     rpc: Rpc<Increment, Submitted<Counted>>,
     /// The position of the server that [`increment`](Self::increment) tries first.
@@ -83,20 +85,36 @@ impl Submitter {
             increments.submitted += 1;
             (Increment(FIRST_ID + increments.submitted - 1), increments.highest())
         };
+        let call = self.lab.cluster_mut().begin_other(self.id, format!("{mine:?}"), false);
         let result = self.rpc.call(server, mine, Duration::from_millis(timeout_ms)).await;
+        let reply = match &result {
+            Some(Ok(counted)) => counted.value.to_string(),
+            Some(Err(refusal)) => format!("{refusal:?}"),
+            None => "timeout".to_string(),
+        };
+        let mut cluster = self.lab.cluster_mut();
+        cluster.end_other(call, &reply);
         if let Some(Ok(Counted { by, value })) = result {
             ensure!(
                 by == mine,
                 Unsafe::OwnResult,
                 "{server} answers {mine:?} with the result of {by:?}"
             );
-            ensure!(
-                value > highest,
-                Unsafe::Linearizability,
-                "{mine:?} returned {value}, but the counter was {highest} before it was submitted"
-            );
-            if let Some(other) = self.lab.cluster_mut().increments.counted.insert(value, mine) {
-                fail!(Unsafe::Linearizability, "both {other:?} and {mine:?} returned {value}");
+            if value <= highest {
+                let earlier = cluster.increments.counted.get(&highest);
+                let cited = earlier.map(|it| cluster.cite_others(call, it.1)).unwrap_or_default();
+                fail!(
+                    Unsafe::Linearizability,
+                    "{mine:?} returned {value}, but the counter was {highest} before it was \
+                     submitted{cited}"
+                );
+            }
+            if let Some((other, earlier)) = cluster.increments.counted.insert(value, (mine, call)) {
+                let cited = cluster.cite_others(call, earlier);
+                fail!(
+                    Unsafe::Linearizability,
+                    "both {other:?} and {mine:?} returned {value}{cited}"
+                );
             }
         }
         Ok(result.map(|result| result.map(|counted| counted.value)))
@@ -120,7 +138,8 @@ impl Submitter {
 impl KvsrvLab {
     /// Adds a client that is connected to all servers.
     pub fn submitter(&self) -> Submitter {
-        Submitter { lab: self.clone(), rpc: Rpc::new(self.add_port().1), leader: 0 }
+        let (id, driver) = self.add_port();
+        Submitter { id, lab: self.clone(), rpc: Rpc::new(driver), leader: 0 }
     }
 
     /// Waits until these servers have applied all increments that have succeeded, and returns the highest value. Fails if that
@@ -141,7 +160,7 @@ impl KvsrvLab {
                 "{server}'s counter stays at {value}, below {highest}"
             );
             let counted = &self.cluster().increments.counted;
-            for (&value, by) in counted.iter().take_while(|(value, _)| **value <= highest) {
+            for (&value, (by, _)) in counted.iter().take_while(|(value, _)| **value <= highest) {
                 let applied = counter.0[value as usize - 1];
                 ensure!(
                     applied == *by,

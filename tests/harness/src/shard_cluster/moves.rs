@@ -17,7 +17,7 @@ const LONG: Duration = Duration::from_secs(3);
 /// The note in a trace that gives a group's configuration and shards. The viewer reads its text.
 const SHARDS_NOTE: &str = "shards";
 
-/// The note at the beginning of a move that is stuck.
+/// The note at the beginning of a move that is stuck. The viewer opens there.
 pub const STUCK_NOTE: &str = "stuck from here";
 
 const VERBS: [(Phase, &str); 4] = [

@@ -12,6 +12,7 @@
 
 mod browser;
 mod controls;
+mod marks;
 mod shards;
 
 use browser::Page;
@@ -175,20 +176,18 @@ fn a_run_that_fails_opens_at_the_failure() {
     assert!(text.contains("reason:    progress: "), "{text}");
     assert_eq!(page.value("byId('banner').hidden"), Value::Bool(false));
     assert_eq!(page.text("byId('property').textContent"), "no progress");
-    let in_view = "run.failure.at >= view.from && run.failure.at <= view.from + view.span";
+    let in_view = "x(records.at[view.cursor]) >= 0 && x(records.at[view.cursor]) <= view.width";
+    let at_stuck_client = "records.number[view.cursor] === records.number[markedCalls[0].record]";
     assert_eq!(page.value(in_view), Value::Bool(true));
     assert!(page.number("view.span") <= 2e9, "the page shows what led to the failure");
-    assert_eq!(page.value("view.cursor === failureRecord"), Value::Bool(true));
+    assert_eq!(page.value(at_stuck_client), Value::Bool(true));
     page.key("Home");
     page.key("0");
     page.click("#to-failure");
-    assert_eq!(page.value("view.cursor === failureRecord"), Value::Bool(true));
+    assert_eq!(page.value(at_stuck_client), Value::Bool(true));
     page.key("Home");
     page.key("f");
-    assert_eq!(
-        page.value(&format!("view.cursor === failureRecord && {in_view}")),
-        Value::Bool(true)
-    );
+    assert_eq!(page.value(&format!("{at_stuck_client} && {in_view}")), Value::Bool(true));
     page.assert_no_errors();
 }
 
