@@ -4,7 +4,7 @@
 mod tests;
 
 use crate::grade::{AnyGrade, AnyLabGrade, Reason, SeedName};
-use scenarios::internal::{SAFETY_PROPERTIES, violates_safety};
+use harness::property::FailureKind;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub struct Violation {
 
 /// Whether this is the name of a safety property.
 pub fn is_property(name: &str) -> bool {
-    SAFETY_PROPERTIES.contains(&name)
+    FailureKind::of(name) == FailureKind::Unsafe
 }
 
 /// Returns the violations in a lab, those that a student can replay first. The grade must still
@@ -28,7 +28,7 @@ pub fn violations(lab: &AnyLabGrade) -> Vec<Violation> {
     for scenario in &lab.scenarios {
         for failure in &scenario.failures {
             let Reason::Property(property) = &failure.reason else { continue };
-            if violates_safety(property, failure.facts.as_ref().map_or("", |it| &it.text)) {
+            if is_property(property) {
                 let (property, scenario) = (property.clone(), scenario.name.clone());
                 found.push(Violation { property, scenario, seed: failure.seed });
             }

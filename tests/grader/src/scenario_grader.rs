@@ -3,11 +3,11 @@
 use crate::Stopwatch;
 use crate::grade::{Facts, Reason, RunFailure, ScenarioGrade, SeedName};
 use crate::judge_process::JudgeProcess;
+use crate::safety;
 use crate::seeds::Seeds;
 use judge::protocol::{Response, Task};
 use labrpc::first_difference;
 use scenarios::catalogue::base_of;
-use scenarios::internal::violates_safety;
 use scenarios::points;
 use scenarios::suites::Scenario;
 use std::fmt::Write;
@@ -94,7 +94,7 @@ impl ScenarioGrader<'_> {
             Ok(response) => {
                 let second = self.process.run(scenario, seed, Task::Verdict)?.response;
                 let failure = response.failure.as_ref();
-                let is_unsafe = failure.is_some_and(|(name, text)| violates_safety(name, text));
+                let is_unsafe = failure.is_some_and(|(name, _)| safety::is_property(name));
                 if second.as_ref() != Ok(response) && !is_unsafe {
                     let text = if explain {
                         self.explain(scenario, seed, response, &second)?

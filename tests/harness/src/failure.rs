@@ -1,5 +1,6 @@
 //! What checks return: [`Outcome`], and [`Failure`] with the macros that create it.
 
+use crate::property::NoProgress;
 use labrpc::{Process, World};
 use linearizability::Undecided;
 use std::fmt;
@@ -37,7 +38,8 @@ impl Failure {
 
     /// Returns whether the run has only taken too long.
     pub(crate) fn is_timeout(&self) -> bool {
-        matches!(self.property.as_str(), "time limit" | "step limit" | "progress")
+        let timeouts = [NoProgress::TimeLimit, NoProgress::StepLimit, NoProgress::Progress];
+        timeouts.iter().any(|it| it.name() == self.property)
     }
 
     /// Creates the failure for an undecided history.
@@ -80,7 +82,7 @@ pub const NOT_WRITTEN: &str = "not written yet";
 
 /// The [property](Failure::property) of a failure if a call of the code under test never returned:
 /// see [`progress`](crate::simulation::progress).
-pub const ENDLESS: &str = "endless loop";
+pub const ENDLESS: &str = NoProgress::EndlessLoop.name();
 
 /// The [property](Failure::property) of a failure if two runs with the same seed differ.
 pub const NOT_DETERMINISTIC: &str = "not deterministic";

@@ -26,20 +26,22 @@ pub use lock::LockHandle;
 #[cfg(feature = "reference")]
 pub use reference::ReferenceKvsrv;
 
-use crate::Outcome;
 use crate::client_history::ClientHistory;
 use crate::kv_cluster::{Setup, show_service_config};
+use crate::property::{FailureKind, Rule};
 use crate::run::{Options, Testbed};
 use crate::scenario::Scenario;
 use crate::simulation::state_history::ClientCall;
 use crate::simulation::{ClusterMonitor, Simulation};
+use crate::{Failure, Outcome};
 use controller::Configs;
 use counter::Increments;
+use kvsrv::Reply;
 use kvsrv::shards::Gid;
 use labrpc::{NodeId, Trace};
 use linearizability::{DEFAULT_LIMIT, check};
 use lock::Handles;
-use model::Register;
+use model::{Register, Returned};
 use std::time::Duration;
 
 /// The reference solution of the replicated state machine, for the state machine `M` over the Raft `R`.
@@ -151,6 +153,20 @@ impl Testbed for KvsrvCluster {
     // Other labs never call it, so they needn't optimise the search.
     #[cfg_attr(not(feature = "since-2024"), inline)]
     fn check_histories(&self) -> Outcome {
-        self.calls.outcome(check(&Register, self.calls.operations(), DEFAULT_LIMIT).verdict)
+        let outcome = |all: &[_]| self.calls.outcome(check(&Register, all, DEFAULT_LIMIT).verdict);
+        let Err(failure) = outcome(self.calls.operations()) else { return Ok(()) };
+        if failure.kind() != FailureKind::Unsafe {
+            return Err(failure);
+        }
+        // `Maybe` is never untrue, so only the other replies can violate safety.
+        let mut certain = self.calls.operations().to_vec();
+        for operation in &mut certain {
+            if operation.ret() == Some(&Returned::Versioned(Reply::Maybe)) {
+                operation.end = None;
+            }
+        }
+        outcome(&certain)?;
+        let facts = format!("`Maybe` may only replace `WrongVersion`: {}", failure.facts);
+        Err(Failure { property: Rule::ExpectedReply.into(), facts, ..failure })
     }
 }

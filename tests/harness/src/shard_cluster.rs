@@ -20,7 +20,7 @@ pub use reference::{MasterClerkNode, ReferenceShardKv, ShardClerkNode};
 use crate::client_history::ClientHistory;
 use crate::kv_cluster::{KvTestbed, service_config, show_service_config};
 use crate::node::{AnyMessage, Cx, Node};
-use crate::property::Rule;
+use crate::property::{FailureKind, Rule};
 use crate::run::{Monitors, Options, Report, Testbed};
 use crate::scenario::Scenario;
 use crate::simulation::state_history::ClientCall;
@@ -316,7 +316,7 @@ impl Testbed for ShardCluster {
                 calls.outcome(check(&rules, calls.operations(), DEFAULT_LIMIT).verdict)
             };
             let Err(failure) = outcome(true) else { continue };
-            if failure.property != "linearizability" {
+            if failure.kind() != FailureKind::Unsafe {
                 return Err(failure);
             }
             outcome(false)?;

@@ -11,11 +11,11 @@ pub use selection::{NotOne, Selection, Unknown, nearest};
 
 use crate::fuzz::{FuzzCase, FuzzTarget, System, Topic};
 use crate::internal::MeasureServer;
-use crate::safety::violates_safety;
 use crate::scale::Measure;
 use crate::suites::kvsrv::{self, Scripts};
 use crate::suites::{Scenario, ScenarioScript};
 use harness::kvsrv_cluster::KvsrvImpl;
+use harness::property::FailureKind;
 use harness::run::{self, Monitors, Options, Report, Testbed};
 use harness::{ENDLESS, Failure, NOT_DETERMINISTIC};
 use kvraft::rsm::Reads;
@@ -82,7 +82,7 @@ impl Case {
             (a.fingerprint, a.simulated, a.totals, &a.outcome)
                 == (b.fingerprint, b.simulated, b.totals, &b.outcome)
         };
-        let is_unsafe = |why: &Failure| violates_safety(&why.property, &why.to_string());
+        let is_unsafe = |why: &Failure| why.kind() == FailureKind::Unsafe;
         if is_same(&first, &second) || first.outcome.as_ref().is_err_and(is_unsafe) {
             return first;
         }

@@ -4,7 +4,6 @@
 #[cfg(feature = "textbook")]
 pub use crate::catalogue::labs::textbook::textbook;
 pub use crate::catalogue::years::{explain_other_year, part_in_year, with_year};
-pub use crate::safety::{INCONCLUSIVE_CHECKS, SAFETY_PROPERTIES, violates_safety};
 #[cfg(any(feature = "lab3", feature = "lab4a"))]
 pub use crate::search::{DEVIATION, Deviations, MESSAGES, search_case};
 #[cfg(feature = "labs")]

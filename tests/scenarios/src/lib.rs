@@ -21,7 +21,6 @@ pub mod fuzz;
 pub mod internal;
 pub mod load;
 pub mod points;
-mod safety;
 pub mod scale;
 #[cfg(any(feature = "lab3", feature = "lab4a"))]
 mod search;

@@ -3,7 +3,7 @@
 use super::KvsrvLab;
 use super::lock::LockHandle;
 use super::model::{Call, Returned};
-use crate::property::Unsafe;
+use crate::property::{Rule, Unsafe};
 use crate::{Outcome, ensure, fail};
 use kvraft::kv;
 use kvsrv::{Clerk, Driver, Kv, Op, Pending, Reply};
@@ -106,9 +106,10 @@ impl Client {
             (_, Reply::Maybe) => "; the reply to its first request was lost",
             _ => "",
         };
+        // The history shows whether the reply is also untrue.
         ensure!(
             reply == expected,
-            Unsafe::Reply,
+            Rule::ExpectedReply,
             "{op:?} returned {reply:?} instead of {expected:?}{hint}"
         );
         Ok(())
@@ -124,6 +125,7 @@ impl Client {
         match self.call(Op::get(key)).await {
             Reply::Value { version, .. } => Ok(version),
             Reply::NoKey => Ok(0),
+            Reply::Maybe => fail!(Rule::ExpectedReply, "a get of key {key} returned Maybe"),
             other => fail!(Unsafe::Reply, "a get of key {key} returned {other:?}"),
         }
     }
@@ -133,7 +135,7 @@ impl Client {
         let reply = self.call(Op::put(key, value, version)).await;
         ensure!(
             matches!(reply, Reply::Ok | Reply::Maybe),
-            Unsafe::Reply,
+            Rule::ExpectedReply,
             "a put with version {version} returned {reply:?}, although key {key} had that version and \
              no other client writes it"
         );

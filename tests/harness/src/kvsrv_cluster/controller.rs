@@ -1,7 +1,7 @@
 //! Controllers, and the checks of the configurations that they return and reach.
 
 use super::KvsrvLab;
-use crate::property::Unsafe;
+use crate::property::{NoProgress, Unsafe};
 use crate::{Outcome, ensure, fail};
 use kvsrv::shards::{
     Config, ConfigNum, Controller, Gid, GroupOp, GroupReply, Shard, all_shards, shard_of,
@@ -65,7 +65,7 @@ impl ControllerHandle {
         let newest = self.lab.cluster().configs.returned.keys().next_back().copied();
         let config = self.controller.query().await;
         let Configs { given, returned } = &mut self.lab.cluster_mut().configs;
-        let (num, property) = (config.num, "configurations");
+        let (num, property) = (config.num, Unsafe::Configurations);
         ensure!(given.contains(&config), property, "no controller was given \"{config}\"");
         if let Some(newest) = newest {
             ensure!(num >= newest, property, "a query returned {num}, after one returned {newest}");
@@ -123,6 +123,8 @@ impl KvsrvLab {
 
     /// Asks each group that is up for a key of each shard, and fails unless only the owner answers. No change may be in progress.
     pub async fn check_owners(&self, config: &Config) -> Outcome {
+        let mut serving = LiteMap::<Shard, Gid>::new();
+        let mut mismatch = None;
         for gid in self.gids() {
             if !self.group(gid).into_iter().any(|server| self.is_up(server)) {
                 continue;
@@ -132,16 +134,29 @@ impl KvsrvLab {
                 shards.into_iter().zip(&ops).zip(self.call_at(gid, &ops).await)
             {
                 let (owner, num) = (config.owner(shard), config.num);
-                ensure!(
-                    if owner == gid {
-                        matches!(reply, GroupReply::Client(_))
-                    } else {
-                        reply == GroupReply::WrongGroup
-                    },
-                    Unsafe::OneOwner,
-                    "{gid} answers {op:?} with {reply:?}, and {owner} owns {shard} in {num}"
-                );
+                let serves = matches!(reply, GroupReply::Client(_));
+                let facts = || {
+                    format!(
+                        "{gid} answers {op:?} with {reply:?}, and {owner} owns {shard} in {num}"
+                    )
+                };
+                if serves && let Some(other) = serving.insert(shard, gid) {
+                    ensure!(
+                        other == gid,
+                        Unsafe::OneOwner,
+                        "{other} serves {shard}, but {}",
+                        facts()
+                    );
+                }
+                let is_right = if owner == gid { serves } else { reply == GroupReply::WrongGroup };
+                if !is_right {
+                    mismatch.get_or_insert_with(facts);
+                }
             }
+        }
+        // An unfinished change leaves a shard at one other group, or at none. That loses nothing.
+        if let Some(facts) = mismatch {
+            fail!(NoProgress::OwnerServes, "{facts}");
         }
         Ok(())
     }

@@ -70,12 +70,12 @@ impl Model for Register {
                 None | Some(Reply::Ok | Reply::Maybe) if *version == at => {
                     Some((value.clone(), at + 1))
                 }
-                None => Some(state.clone()),
                 Some(Reply::WrongVersion | Reply::Maybe) if *version != at && at > 0 => {
                     Some(state.clone())
                 }
                 Some(Reply::NoKey) if *version != at && at == 0 => Some(state.clone()),
-                Some(_) => None,
+                // A put without a reply needs no place in the order unless it takes effect.
+                _ => None,
             },
             Call::Plain(kv::Op::Get { .. }) => is_old_value().then(|| state.clone()),
             Call::Plain(kv::Op::Put { value, .. }) => Some((value.clone(), 0)),

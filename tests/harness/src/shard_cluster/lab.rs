@@ -4,7 +4,7 @@
 use super::{Setup, ShardCluster, ShardImpl};
 use crate::kv_cluster::{Client, check_disk};
 use crate::node::{Cx, GroupStatus, Node};
-use crate::property::{Rule, Unsafe};
+use crate::property::Rule;
 use crate::script::Script;
 use crate::{Outcome, fail};
 use labrpc::{NodeId, Persister, Trace};
@@ -91,7 +91,7 @@ impl ShardLab {
         match self.ask(admin, op.clone()).await {
             Reply::Made(num) => Ok(num),
             other => fail!(
-                Unsafe::ConfigurationMade,
+                Rule::ChangeAccepted,
                 "the master's reply to {op:?} is {other:?} instead of a new configuration"
             ),
         }
@@ -126,7 +126,7 @@ impl ShardLab {
             Reply::Made(_) => Ok(true),
             Reply::Unchanged(_) => Ok(false),
             other => fail!(
-                Unsafe::ConfigurationMade,
+                Rule::ChangeAccepted,
                 "the master's reply to moving {shard} to g{gid} is {other:?}"
             ),
         }

@@ -1,8 +1,8 @@
 //! The points that `lab run --graded` prints.
 
+use harness::property::FailureKind;
 use harness::run::Report;
 use scenarios::catalogue::{Case, base_of};
-use scenarios::internal::violates_safety;
 use scenarios::points;
 use std::path::Path;
 use std::{env, fmt, fs};
@@ -78,7 +78,7 @@ impl Grade {
                 passed += 1;
                 continue;
             };
-            if self.violation.is_none() && violates_safety(&why.property, &why.to_string()) {
+            if self.violation.is_none() && why.kind() == FailureKind::Unsafe {
                 self.violation = Some(format!("{}: {}, seed {seed}", why.property, case.name()));
             }
         }

@@ -11,6 +11,7 @@ use super::toolkit::{Console, Stop, bad};
 use clap::Args;
 #[cfg(feature = "play")]
 use debugger::run;
+use harness::property::Rule;
 use harness::raft_cluster::RaftImpl;
 use harness::run::Report;
 use harness::{ENDLESS, NOT_DETERMINISTIC, NOT_WRITTEN};
@@ -146,7 +147,7 @@ pub fn shorten(
 ) -> Result<(), Stop> {
     let (Some(raft), Err(failure)) = (raft_of(catalogue), &report.outcome) else { return Ok(()) };
     let (name, seed, property) = (report.scenario.name, report.seed, failure.property.as_str());
-    let lacks_view = property == "view" && failure.facts.contains("grading needs it");
+    let lacks_view = property == Rule::View.name() && failure.facts.contains("grading needs it");
     let has_no_steps = lacks_view || [NOT_WRITTEN, NOT_DETERMINISTIC].contains(&property);
     if !SCENARIOS.contains(&name) || has_no_steps {
         return Ok(());

@@ -152,9 +152,9 @@ fn a_slow_or_unfinished_solution_is_not_capped() {
         ("linearizability undecided", false),
         ("panic: log matching", false),
         ("not written yet", false),
-        ("exactly once: increment 2 returned 3", false),
+        ("submit returns: increment 2 returned 3", false),
         ("exactly once: Increment(7) was submitted once, but a server applies it again", true),
-        ("reply: Put returned Maybe instead of Ok", false),
+        ("expected reply: Put returned Maybe instead of Ok", false),
         ("reply: Put returned WrongVersion instead of Maybe", true),
     ] {
         let mut failure = hidden(1, Reason::of_property(text.split(':').next().unwrap()));

@@ -5,7 +5,7 @@ use super::sharded::{CHANGE, LARGE, Sharded};
 use crate::suites::background::{outlast, prevent_leaders};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
-use harness::property::Unsafe;
+use harness::property::Rule;
 use harness::{Outcome, ensure};
 use kvsrv::shards::{FIRST_GROUP, all_shards};
 
@@ -34,7 +34,7 @@ async fn join_leave_recovery(lab: KvsrvLab) -> Outcome {
         outlast(&lab, id).await;
         ensure!(
             !change.is_finished(),
-            Unsafe::Configurations,
+            Rule::CompleteChange,
             "`change_to` has returned while {down} {}; it must try until the change is complete",
             if is_off { "was down" } else { "had no leader" }
         );

@@ -8,8 +8,9 @@ use crate::suites::generic::{Load, check_latency};
 use crate::suites::scenarios;
 use harness::kv_cluster::ELECTION_MS;
 use harness::kvsrv_cluster::{Client, KvsrvCluster, KvsrvLab};
-use harness::property::Unsafe;
-use harness::{Outcome, ensure};
+use harness::property::{Rule, Unsafe};
+use harness::script::Task;
+use harness::{Outcome, ensure, fail};
 use kvsrv::{Op, Reply};
 use labrpc::{Chance, NodeId};
 
@@ -92,7 +93,7 @@ pub(super) async fn generic(lab: KvsrvLab, load: Load) -> Outcome {
     let has_faults = !is_reliable || load.crash || load.partitions;
     ensure!(
         has_faults || versions == ok,
-        Unsafe::ExactlyOnce,
+        Rule::ExpectedReply,
         "{ok} puts returned `Ok` and {maybe} `Maybe`, but {versions} have taken effect"
     );
     check_speed(versions, if has_faults { 1 } else { 10 }, "puts")?;
@@ -127,6 +128,19 @@ pub(super) fn client_of(lab: &KvsrvLab, servers: &[NodeId]) -> Client {
     client
 }
 
+/// Fails if an operation has returned, although it can't reach a majority.
+async fn check_waiting(call: Task<Reply>, what: &str) -> Outcome<Task<Reply>> {
+    if !call.is_finished() {
+        return Ok(call);
+    }
+    match call.await {
+        Reply::Maybe => {
+            fail!(Rule::ExpectedReply, "{what} has returned Maybe; a clerk never gives up")
+        }
+        reply => fail!(Unsafe::NoProgressInAMinority, "{what} has returned {reply:?}"),
+    }
+}
+
 async fn one_partition_replicas(lab: KvsrvLab) -> Outcome {
     let (checker, mut majority) = (lab.client(), lab.servers());
     checker.write("k", "13", 0).await?;
@@ -141,9 +155,8 @@ async fn one_partition_replicas(lab: KvsrvLab) -> Outcome {
     let get = lab.spawn(async move { reader.call(Op::get("k")).await });
     lab.sleep_ms(1_000).await;
     inside.write("k", "16", 2).await?;
-    for (name, task) in [("put", &put), ("get", &get)] {
-        ensure!(!task.is_finished(), Unsafe::NoProgressInAMinority, "a {name} has completed there");
-    }
+    let put = check_waiting(put, "a put in a minority").await?;
+    let get = check_waiting(get, "a get in a minority").await?;
     lab.end_faults(labrpc::Network::reliable());
     // The history shows whether their replies are right.
     lab.within(LAST_OPERATIONS, "a put after the partition", put).await?;
@@ -152,14 +165,10 @@ async fn one_partition_replicas(lab: KvsrvLab) -> Outcome {
     check_repeated_puts(&lab, &lab.servers()).await?;
     prevent_leaders(&lab, &lab.servers());
     let patient = checker.clone();
-    let put = lab.spawn(async move { patient.write("k", "17", 3).await });
+    let put = lab.spawn(async move { patient.call(Op::put("k", "17", 3)).await });
     outlast(&lab, checker.id).await;
-    ensure!(
-        !put.is_finished(),
-        Unsafe::NoProgressInAMinority,
-        "a put has returned while no server led"
-    );
+    let put = check_waiting(put, "a put without any leader").await?;
     lab.world(labrpc::World::heal);
-    lab.within(LAST_OPERATIONS, "a put after a time without a leader", put).await??;
+    lab.within(LAST_OPERATIONS, "a put after a time without a leader", put).await?;
     checker.check("k", "17", 4).await
 }

@@ -27,11 +27,18 @@ scenarios! { "rsm" names_rsm, KvsrvCluster;
         "the log stays short, a follower catches up with a snapshot, and all restart from theirs";
 }
 
+/// Explains a count that is off. Lost and repeated increments fail other checks first.
+const NO_RESULT: &str = "a leader hasn't returned the result of an increment in time";
+
 /// Does increments one after the other, and fails unless they return the values after `from`.
 async fn count(client: &mut Submitter, from: u64, increments: u64) -> Outcome {
     for expected in from + 1..=from + increments {
         let value = client.increment().await?;
-        ensure!(value == expected, Unsafe::ExactlyOnce, "increment {expected} returned {value}");
+        ensure!(
+            value == expected,
+            NoProgress::SubmitReturns,
+            "increment {expected} returned {value}: {NO_RESULT}"
+        );
     }
     Ok(())
 }
@@ -121,8 +128,8 @@ async fn leader_partition_rsm(lab: KvsrvLab) -> Outcome {
         let result = lab.within(3, "an increment at a deposed leader", task).await??;
         ensure!(
             result == Some(Err(WrongLeader)),
-            Unsafe::OwnResult,
-            "an increment at {leader} was never committed, but its result is {result:?}"
+            Rule::ExpectedReply,
+            "an increment at the deposed leader {leader} must end with `WrongLeader`, not {result:?}"
         );
     }
     lab.check_counters(&lab.servers()).await.map(drop)
@@ -146,7 +153,11 @@ async fn shutdown_rsm(lab: KvsrvLab) -> Outcome {
         task.await?;
     }
     let value = lab.submitter().increment().await?;
-    ensure!(value <= 101, Unsafe::ExactlyOnce, "the counter is {value} after 101 increments");
+    ensure!(
+        value <= 101,
+        NoProgress::SubmitReturns,
+        "the counter is {value} after 101 increments: {NO_RESULT}"
+    );
     lab.check_counters(&lab.servers()).await.map(drop)
 }
 
@@ -161,8 +172,8 @@ async fn restart_submit_rsm(lab: KvsrvLab) -> Outcome {
         let expected = 5 * (life + 1);
         ensure!(
             value == expected,
-            Unsafe::ExactlyOnce,
-            "the counter is {value} instead of {expected}"
+            NoProgress::SubmitReturns,
+            "the counter is {value} instead of {expected}: {NO_RESULT}"
         );
         restart_all(&lab).await;
     }

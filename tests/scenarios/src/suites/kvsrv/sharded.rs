@@ -4,7 +4,7 @@ use super::load::{Puts, Workers, competitors};
 use harness::kvsrv_cluster::{Client, ControllerHandle, KvsrvLab};
 use harness::property::{NoProgress, Rule, Unsafe};
 use harness::script::Task;
-use harness::{Outcome, ensure};
+use harness::{Outcome, ensure, fail};
 use kvsrv::Reply;
 use kvsrv::shards::{Config, Gid, GroupReply, Shard, all_shards, shard_of};
 
@@ -81,6 +81,11 @@ impl Sharded {
             let reply = self.lab.read_at(gid, std::slice::from_ref(key)).await.remove(0);
             let (value, version) = (self.value(key, self.version), self.version);
             ensure!(
+                reply != GroupReply::WrongGroup,
+                NoProgress::OwnerServes,
+                "{gid} owns key {key}, but answers WrongGroup"
+            );
+            ensure!(
                 reply == GroupReply::Client(Reply::Value { value, version }),
                 Unsafe::OneOwner,
                 "{gid} owns key {key}, which has version {version}, but answers {reply:?}"
@@ -124,7 +129,7 @@ impl Sharded {
         let found = self.lab.controller().query().await?;
         ensure!(
             found == config,
-            Unsafe::Configurations,
+            Rule::CompleteChange,
             "the configuration is \"{found}\" instead of \"{config}\""
         );
         self.config = config;
@@ -166,11 +171,10 @@ impl Sharded {
         let others = self.read(&lab.client(), |shard| !is_down(shard));
         lab.within(CHANGE, "a get of each key of the groups that are up", others).await??;
         lab.sleep_ms(300).await;
-        ensure!(
-            !own.is_finished(),
-            Unsafe::OneOwner,
-            "the keys of {gid} were read while it was down"
-        );
+        if own.is_finished() {
+            own.await?;
+            fail!(Unsafe::OneOwner, "the keys of {gid} were read while it was down");
+        }
         lab.switch_on(&lab.group(gid));
         lab.within(CHANGE, "a get of each key of a group that is back", own).await?
     }

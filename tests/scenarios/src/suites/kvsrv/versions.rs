@@ -29,7 +29,7 @@ async fn put_concurrent_versions(lab: KvsrvLab) -> Outcome {
     let Puts { ok, maybe } = Puts::sum(&puts);
     ensure!(
         maybe == 0,
-        Unsafe::Reply,
+        Rule::ExpectedReply,
         "{maybe} puts returned `Maybe`, although no message was lost"
     );
     let version = lab.client().version("k0").await?;

@@ -78,8 +78,9 @@ pub(super) async fn cut_from_leader_3x(lab: KvLab) -> Outcome {
             lab.append(checker, round.to_string(), token(checker.number, append)).await;
         }
         lab.sleep_ms(ELECTION_MS).await;
+        // Followers may forward the request of the other client.
         ensure!(
-            count_finished(&appends) == 0,
+            !appends[1].is_finished(),
             Unsafe::RepliesComeFromServers,
             "a client's append returned, although no server could reply to it"
         );

@@ -54,6 +54,11 @@ pub(super) async fn lost_answer_4x(lab: ShardLab) -> Outcome {
                 value = lab.get(checker, &key).await;
             }
         }
+        ensure!(
+            value.contains(&token(client.number, 1)),
+            NoProgress::Progress,
+            "key {key} still lacks an append after 100 reads in 5 s"
+        );
         check_appends(&value, client.number, 0..2)?;
         ensure!(
             !append.is_finished(),
