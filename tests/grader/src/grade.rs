@@ -179,6 +179,7 @@ impl Reason {
         match property {
             NOT_WRITTEN => Self::NotWritten,
             PANIC => Self::Panic,
+            harness::NOT_DETERMINISTIC => Self::NotDeterministic,
             other => Self::Property(other.to_string()),
         }
     }

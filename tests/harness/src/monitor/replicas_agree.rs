@@ -7,7 +7,7 @@
 use super::{Digest, Monitor, Step, digest};
 use crate::node::Node;
 use crate::property::Unsafe;
-use crate::{Outcome, ensure};
+use crate::{NOT_DETERMINISTIC, Outcome, ensure, fail};
 use labrpc::NodeId;
 use litemap::LiteMap;
 use raft::Index;
@@ -36,17 +36,33 @@ impl ReplicasAgree {
             self.states.insert(index, (server, digest, (self.kept <= MAX_KEPT).then_some(state)));
             return Ok(());
         };
-        ensure!(
-            *expected == digest,
-            Unsafe::ReplicasAgree,
-            "{server} has applied all entries up to {index}, but its state differs from the one that {first} had at this index{}",
-            known
-                .as_ref()
-                .map(|known| difference([(server, &state), (*first, known)]))
-                .unwrap_or_default()
+        if *expected == digest {
+            return Ok(());
+        }
+        let mut facts = format!(
+            "{server} has applied all entries up to {index}, but its state differs from the one \
+             that {first} had at this index"
         );
-        Ok(())
+        if let Some(known) = known {
+            facts += &difference([(server, &state), (*first, known)]);
+            ensure!(
+                count_bytes(known) != count_bytes(&state),
+                NOT_DETERMINISTIC,
+                "{facts}\nOnly the order of the bytes differs. The usual cause is a `HashMap`: \
+                 use a `BTreeMap`"
+            );
+        }
+        fail!(Unsafe::ReplicasAgree, "{facts}")
     }
+}
+
+/// Returns how often each byte occurs.
+fn count_bytes(state: &[u8]) -> [usize; 256] {
+    let mut counts = [0; 256];
+    for &byte in state {
+        counts[usize::from(byte)] += 1;
+    }
+    counts
 }
 
 /// Shows where the states of two servers begin to differ.
