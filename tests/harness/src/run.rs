@@ -2,7 +2,7 @@
 
 use crate::monitor::Durability;
 use crate::panics::{catch_panic, catch_panic_with_calls};
-use crate::property::{FailureKind, Skipped};
+use crate::property::{FailureKind, Skipped, Unsafe};
 use crate::scenario::{Scenario, ScenarioScript, ScriptFuture};
 use crate::script::Script;
 use crate::simulation::progress::{ProgressCounter, endless_start};
@@ -204,34 +204,27 @@ impl Report {
     }
 }
 
-/// Adds to a failure what the testbed knows about it: after a timeout, which clients were waiting;
-/// after a wrong reply, what the linearizability checker says.
-fn explain<C: Testbed>(testbed: &C, failure: Failure) -> Failure {
-    let more = match failure.property.as_str() {
-        _ if failure.is_timeout() => testbed.waiting(),
-        "get" | "exactly once" | "order of appends" => {
-            let violation = testbed.check_histories().err();
-            violation
-                .map(|violation| format!("the linearizability checker says: {}", violation.facts))
-        }
-        _ => None,
-    };
-    match more {
-        Some(more) => Failure { facts: format!("{}; {more}", failure.facts), ..failure },
-        None => failure,
+/// Returns what to report for a failure. A wrong reply in the history comes first: a script sees it
+/// only later, and a second bug must not hide it from the safety cap.
+fn explain<C: Testbed>(testbed: &C, mut failure: Failure) -> Failure {
+    let symptoms = [Unsafe::Get, Unsafe::ExactlyOnce, Unsafe::OrderOfAppends, Unsafe::LostEntry];
+    let is_symptom = symptoms.iter().any(|it| it.name() == failure.property);
+    if failure.kind() == FailureKind::Unsafe && !is_symptom {
+        return failure;
     }
-}
-
-/// Looks for a wrong reply before a failure that says nothing about safety. Otherwise a second bug
-/// would raise a grade.
-fn check_earlier_replies<C: Testbed>(testbed: &C, failure: &Failure) -> Outcome {
-    if failure.kind() == FailureKind::Unsafe {
-        return Ok(());
+    if let Err(wrong) = testbed.check_histories()
+        && wrong.kind() == FailureKind::Unsafe
+    {
+        let Failure { property, facts, .. } = failure;
+        let facts = format!("{}\nthe run ended with {property}: {facts}", wrong.facts);
+        return Failure { facts, ..wrong };
     }
-    match testbed.check_histories() {
-        Err(wrong) if wrong.kind() == FailureKind::Unsafe => Err(wrong),
-        _ => Ok(()),
+    if failure.is_timeout()
+        && let Some(waiting) = testbed.waiting()
+    {
+        failure.facts = format!("{}; {waiting}", failure.facts);
     }
+    failure
 }
 
 /// Runs one scenario with one seed. If the implementation under test panics, the run fails.
@@ -312,9 +305,7 @@ fn run_boxed<C: Testbed>(
         }
         outcome = match outcome {
             Ok(()) => testbed.check_histories().and_then(|()| testbed.simulation().check_views()),
-            Err(failure) => {
-                check_earlier_replies(&*testbed, &failure).and(Err(explain(&*testbed, failure)))
-            }
+            Err(failure) => Err(explain(&*testbed, failure)),
         };
         report.checking = checked.elapsed();
         report.operations = testbed.operations();

@@ -75,9 +75,9 @@ fn the_reference_servers_need_no_optional_part_of_a_raft() {
 
 #[test]
 fn finds_replies_that_ignore_the_term() {
-    finds(Bug::IgnoresTerm, "promised_index_3x", "exactly once");
+    finds(Bug::IgnoresTerm, "promised_index_3x", "linearizability");
     finds(Bug::IgnoresTerm, "paused_leader_3x", "linearizability");
-    finds(Bug::IgnoresTerm, "one_partition_3a", "get");
+    finds(Bug::IgnoresTerm, "one_partition_3a", "linearizability");
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn finds_reads_at_a_deposed_leader() {
 
 #[test]
 fn finds_reads_at_followers() {
-    finds(Bug::ReadsAnywhere, "basic_3a", "exactly once");
+    finds(Bug::ReadsAnywhere, "basic_3a", "linearizability");
     finds(Bug::ReadsAnywhere, "paused_leader_3x", "linearizability");
 }
 
@@ -107,19 +107,19 @@ fn finds_requests_that_wait_for_a_lost_entry() {
 
 #[test]
 fn finds_duplicates_in_the_log_that_are_executed() {
-    finds(Bug::ChecksOnlyRequests, "persist_one_client_3a", "exactly once");
+    finds(Bug::ChecksOnlyRequests, "persist_one_client_3a", "linearizability");
     finds(Bug::ChecksOnlyRequests, "late_messages_3x", "linearizability");
 }
 
 #[test]
 fn finds_late_duplicates_that_are_executed() {
-    finds(Bug::KnowsOnlyTheLatest, "late_request_3x", "exactly once");
+    finds(Bug::KnowsOnlyTheLatest, "late_request_3x", "linearizability");
     finds(Bug::KnowsOnlyTheLatest, "late_messages_3x", "linearizability");
 }
 
 #[test]
 fn finds_duplicates_with_an_empty_reply() {
-    finds(Bug::ForgetsReplies, "unreliable_3a", "get");
+    finds(Bug::ForgetsReplies, "unreliable_3a", "linearizability");
 }
 
 /// A put that is executed again overwrites what other clients have written in between.
@@ -137,7 +137,7 @@ fn finds_a_panic_at_a_duplicate() {
 
 #[test]
 fn finds_appends_that_replace_the_value() {
-    finds(Bug::AppendsLikePut, "basic_3a", "get");
+    finds(Bug::AppendsLikePut, "basic_3a", "linearizability");
 }
 
 // ---- snapshots ---------------------------------------------------------------------------------
@@ -150,18 +150,18 @@ fn finds_missing_snapshots() {
 
 #[test]
 fn finds_snapshots_without_the_clients_table() {
-    finds(Bug::SavesNoTable, "lost_answer_3x", "exactly once");
+    finds(Bug::SavesNoTable, "lost_answer_3x", "linearizability");
 }
 
 #[test]
 fn finds_snapshots_without_their_last_entry() {
-    finds(Bug::SavesTooEarly, "snapshot_unreliable_3b", "get");
+    finds(Bug::SavesTooEarly, "snapshot_unreliable_3b", "linearizability");
     finds(Bug::SavesTooEarly, "crash_points_3x", "linearizability");
 }
 
 #[test]
 fn finds_snapshots_whose_last_entry_is_repeated() {
-    finds(Bug::SavesTableTooEarly, "snapshot_unreliable_recover_3b", "exactly once");
+    finds(Bug::SavesTableTooEarly, "snapshot_unreliable_recover_3b", "linearizability");
     finds(Bug::SavesTableTooEarly, "crash_points_3x", "linearizability");
 }
 
@@ -195,7 +195,7 @@ fn snapshots_may_contain_more_than_they_say() {
 
 #[test]
 fn finds_snapshots_that_are_not_loaded() {
-    finds(Bug::StartsEmpty, "snapshot_recover_3b", "exactly once");
+    finds(Bug::StartsEmpty, "snapshot_recover_3b", "linearizability");
     finds(Bug::IgnoresInstalled, "server_crashes_3x", "linearizability");
 }
 
@@ -203,19 +203,19 @@ fn finds_snapshots_that_are_not_loaded() {
 
 #[test]
 fn finds_retries_with_new_numbers() {
-    finds(Bug::RenumbersRetries, "unreliable_one_key_3a", "exactly once");
+    finds(Bug::RenumbersRetries, "unreliable_one_key_3a", "linearizability");
 }
 
 #[test]
 fn finds_timeouts_that_count_as_success() {
-    finds(Bug::TreatsTimeoutAsSuccess, "unreliable_one_key_3a", "exactly once");
+    finds(Bug::TreatsTimeoutAsSuccess, "unreliable_one_key_3a", "linearizability");
     finds(Bug::TreatsTimeoutAsSuccess, "promised_index_3x", "no progress in a minority");
 }
 
 #[test]
 fn finds_clerks_with_the_same_id() {
-    finds(Bug::SharesIds, "basic_3a", "exactly once");
-    finds(Bug::SharesIds, "unreliable_one_key_3a", "exactly once");
+    finds(Bug::SharesIds, "basic_3a", "linearizability");
+    finds(Bug::SharesIds, "unreliable_one_key_3a", "linearizability");
 }
 
 #[test]

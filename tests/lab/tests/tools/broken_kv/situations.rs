@@ -5,6 +5,7 @@ use super::bug::Bug;
 use super::catalogue;
 use super::sharded::ShardedStudent;
 use crate::{assert_contains, run_seeds, with_preparation};
+use harness::property::FailureKind;
 use harness::run::Options;
 use lab::Catalogue;
 use lab::cli::testing::DEFAULT_TEST_SEEDS;
@@ -29,8 +30,8 @@ fn costs_all_points(bug: Bug, scenario: &str, property: &str) {
     let mut failures = 0;
     for seed in 0..DEFAULT_TEST_SEEDS {
         let Err(failure) = case.run(seed, &Options::default()).outcome else { continue };
-        assert_eq!(failure.property, property, "{bug:?}, seed {seed}: {failure}");
-        assert_contains(&failure.facts, &["Likely cause: "]);
+        assert_eq!(failure.kind(), FailureKind::Unsafe, "{bug:?}, seed {seed}: {failure}");
+        assert_contains(&failure.to_string(), &[&format!("{property}: "), "Likely cause: "]);
         failures += 1;
         if failures == 2 {
             return;

@@ -6,7 +6,7 @@ use crate::suites::generic::{check_appends, token};
 use harness::kv_cluster::{Client, ELECTION_MS, KvLab};
 use harness::property::{NoProgress, Rule, Unsafe};
 use harness::script::Task;
-use harness::{Outcome, ensure, fail};
+use harness::{Failure, Outcome, ensure, fail};
 use labrpc::Network;
 use std::time::Duration;
 
@@ -285,12 +285,45 @@ async fn lead_again_with_shorter_log(lab: &KvLab) -> Outcome {
     set_drift(lab, &others(lab, leader), -900_000);
     let down = lab.leader().filter(|&it| it != leader).unwrap_or(successor);
     lab.crash(down);
-    wait_for_successor(lab, down).await?;
+    let next = wait_for_successor(lab, down).await?;
     lab.allow(last, &lab.everyone());
-    wait_for_appends(lab, &appends, 1).await?;
+    wait_for_retry(lab, last, &appends, next).await?;
     set_drift(lab, &others(lab, leader), 0);
     recover(lab);
     wait_for_appends(lab, &appends, CLIENTS).await
+}
+
+/// Waits for the only append whose client is connected. A failure is at the leader's last message
+/// to that client.
+async fn wait_for_retry(
+    lab: &KvLab,
+    client: Client,
+    appends: &[Task<()>],
+    leader: usize,
+) -> Outcome {
+    let replies = || lab.simulation().world().links().sent(lab.id(leader), client.id);
+    let moment = || (lab.simulation().world().events(), lab.now().as_nanos());
+    let mut seen = replies();
+    let (mut event, mut nanos) = moment();
+    let mut what = "hasn't replied to it since this event";
+    for waited_ms in 0..RECOVERY_MS {
+        if waited_ms % 50 == 0 && count_finished(appends) > 0 {
+            return Ok(());
+        }
+        lab.sleep_ms(1).await;
+        if replies() > seen {
+            seen = replies();
+            (event, nanos) = moment();
+            what = "has last replied to it at this event";
+        }
+    }
+    let facts = format!(
+        "client {} ({}) has repeated its append for {RECOVERY_MS} ms, and leader n{leader} \
+         {what}. Likely cause: the server has proposed this request in an earlier term, has lost \
+         that entry, and doesn't propose it again",
+        client.number, client.id
+    );
+    Err(Failure { event, nanos, ..Failure::new(NoProgress::RetryServed, facts) })
 }
 
 pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {

@@ -113,7 +113,7 @@ async fn lead_in_phase(lab: &ShardLab, admin: Admin, source: Source, phase: Phas
         connect(lab, &[key.unanswered.id], &[&home[..], &away[..]].concat(), true);
         retry.await;
     }
-    let cause = "a shard loses its sessions in a snapshot, or while it has no owner";
+    let cause = "a shard loses its clerks' numbers in a snapshot, or while it has no owner";
     check_keys(lab, &keys, &format!("{story}, and an old append was retried"), cause).await
 }
 

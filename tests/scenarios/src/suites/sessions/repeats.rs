@@ -139,7 +139,7 @@ impl<'a, C: KvTestbed> Repeaters<'a, C> {
                 it.role.unanswered != Kind::Get || !reply.is_empty(),
                 Unsafe::Get,
                 "{story}. A repeated get of key {} has returned nothing, although the key has a \
-                 value. Likely cause: the client's session has its number, but not its reply",
+                 value. Likely cause: the server remembers the clerk's number, but not its reply",
                 it.key
             );
         }
@@ -186,7 +186,7 @@ pub async fn repeat_last_entry<C: KvTestbed>(
             Unsafe::ExactlyOnce,
             "{} {}, became the leader, and got the retry of a long append. Now key {key} has that \
              append {count} times. Likely cause: the server takes a snapshot before it has \
-             updated both the value and the session for the snapshot's last entry",
+             updated both the value and the clerk's number for the snapshot's last entry",
             target.id,
             source.text()
         );

@@ -41,10 +41,10 @@ impl Source {
         match self {
             Self::Log => {
                 "the server doesn't skip every request up to its client's latest number, only \
-                 leaders update sessions, or something has set a session back"
+                 leaders remember these numbers, or something has lowered a number"
             }
-            Self::Restart => "the server doesn't restore all sessions when it restarts",
-            Self::Install => "the leader's snapshot doesn't replace all of the server's sessions",
+            Self::Restart => "the server doesn't restore each clerk's last number at boot",
+            Self::Install => "the leader's snapshot doesn't replace each clerk's last number",
         }
     }
 }
