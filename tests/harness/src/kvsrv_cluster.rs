@@ -6,6 +6,7 @@
 mod client;
 mod controller;
 mod counter;
+mod handovers;
 mod implementation;
 mod lab;
 mod lock;
@@ -153,6 +154,9 @@ impl Testbed for KvsrvCluster {
     // Other labs never call it, so they needn't optimise the search.
     #[cfg_attr(not(feature = "since-2024"), inline)]
     fn check_histories(&self) -> Outcome {
+        if self.simulation.outcome().is_err_and(|it| it.kind() == FailureKind::NoProgress) {
+            self.configs.check_shards()?;
+        }
         let outcome = |all: &[_]| self.calls.outcome(check(&Register, all, DEFAULT_LIMIT).verdict);
         let Err(failure) = outcome(self.calls.operations()) else { return Ok(()) };
         if failure.kind() != FailureKind::Unsafe {

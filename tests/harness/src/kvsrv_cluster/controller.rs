@@ -1,6 +1,7 @@
 //! Controllers, and the checks of the configurations that they return and reach.
 
 use super::KvsrvLab;
+use super::handovers::Handovers;
 use crate::property::{NoProgress, Unsafe};
 use crate::{Outcome, ensure, fail};
 use kvsrv::shards::{
@@ -42,6 +43,23 @@ impl<C: Controller> AnyController for C {
 pub struct Configs {
     given: Vec<Config>,
     returned: LiteMap<ConfigNum, Config>,
+    pub handovers: Handovers,
+}
+
+impl Configs {
+    /// Fails if a change has ended without one of its shards. Call it only for a run that is stuck,
+    /// because an install can take effect without a reply.
+    pub fn check_shards(&self) -> Outcome {
+        let Some((num, shard)) = self.handovers.dropped() else { return Ok(()) };
+        ensure!(
+            self.returned.keys().all(|returned| *returned < num),
+            Unsafe::NoShardIsLost,
+            "the change to {num} has ended without {shard}: its old owner answers `Freeze` with \
+             `Moved`, but no group has confirmed its `Install`. Likely cause: a controller sends \
+             `Delete` before `Install` is done"
+        );
+        Ok(())
+    }
 }
 
 /// A controller.
@@ -64,7 +82,7 @@ impl ControllerHandle {
     pub async fn query(&mut self) -> Outcome<Config> {
         let newest = self.lab.cluster().configs.returned.keys().next_back().copied();
         let config = self.controller.query().await;
-        let Configs { given, returned } = &mut self.lab.cluster_mut().configs;
+        let Configs { given, returned, .. } = &mut self.lab.cluster_mut().configs;
         let (num, property) = (config.num, Unsafe::Configurations);
         ensure!(given.contains(&config), property, "no controller was given \"{config}\"");
         if let Some(newest) = newest {

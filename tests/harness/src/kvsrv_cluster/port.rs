@@ -2,9 +2,11 @@
 //! waits for the reply.
 
 use super::KvsrvLab;
+use super::handovers::Request;
 use crate::node::{AnyMessage, Cx, KvClerk, Node};
 use kvraft::kv;
-use kvsrv::{Driver, Pending};
+use kvsrv::shards::GroupReply;
+use kvsrv::{Driver, Pending, Submitted};
 use labrpc::{Instant, NodeId, Process};
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -76,6 +78,7 @@ impl Driver for PortDriver {
             let Exchange { number, deadline, reply } = &*self.exchange;
             assert!(deadline.get().is_none(), "a client makes one call at a time");
             number.set(number.get() + 1);
+            let handover = request.downcast_ref().and_then(Request::of);
             let message = (self.lab.cluster().solution.pack)(number.get(), request);
             self.lab.world(|world| {
                 // If the node has crashed, nothing ends the call, and so the client stops for good.
@@ -85,7 +88,13 @@ impl Driver for PortDriver {
             while deadline.get().is_some() {
                 self.lab.until_done(self.id).await;
             }
-            reply.take()
+            let reply = reply.take()?;
+            if let Some(request) = handover
+                && let Some(Ok(reply)) = reply.downcast_ref::<Submitted<GroupReply>>()
+            {
+                self.lab.cluster_mut().configs.handovers.record(request, reply);
+            }
+            Some(reply)
         })
     }
 
