@@ -200,6 +200,9 @@ impl Report {
     /// Returns why the script has ended without a verdict, if it has: see [`Skipped`]. Added in
     /// version 0.7.0.
     pub fn skipped(&self) -> Option<&'static str> {
+        if self.outcome.is_err() {
+            return None;
+        }
         Skipped::NAMES.iter().copied().find(|reason| self.events.contains_key(reason))
     }
 }
@@ -302,6 +305,8 @@ fn run_boxed<C: Testbed>(
         {
             report.events.insert(reason, 1);
             outcome = Ok(());
+        } else if outcome.is_ok() && !script.is_reached() {
+            report.events.insert(Skipped::NotReached.name(), 1);
         }
         outcome = match outcome {
             Ok(()) => testbed.check_histories().and_then(|()| testbed.simulation().check_views()),

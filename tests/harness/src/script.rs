@@ -17,7 +17,7 @@ use crate::{Failure, Outcome};
 use labrpc::{HeldMessage, Network, NodeId, Plan, Rng, SimTime, World};
 use raft::Status;
 use std::any::Any;
-use std::cell::{Ref, RefCell, RefMut};
+use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::future::Future;
 use std::ops::Range;
 use std::pin::Pin;
@@ -31,11 +31,16 @@ use std::time::Duration;
 pub struct Script<C> {
     testbed: Rc<RefCell<C>>,
     executor: Executor,
+    is_reached: Rc<Cell<bool>>,
 }
 
 impl<C> Clone for Script<C> {
     fn clone(&self) -> Self {
-        Self { testbed: Rc::clone(&self.testbed), executor: self.executor.clone() }
+        Self {
+            testbed: Rc::clone(&self.testbed),
+            executor: self.executor.clone(),
+            is_reached: Rc::clone(&self.is_reached),
+        }
     }
 }
 
@@ -61,7 +66,11 @@ impl ServerId for usize {
 impl<C: Testbed> Script<C> {
     /// Creates the handle of a testbed.
     pub fn on(testbed: C) -> Self {
-        Self { testbed: Rc::new(RefCell::new(testbed)), executor: Executor::default() }
+        Self {
+            testbed: Rc::new(RefCell::new(testbed)),
+            executor: Executor::default(),
+            is_reached: Rc::new(Cell::new(true)),
+        }
     }
 
     /// Runs a script until it returns, or until the first failure.
@@ -111,6 +120,20 @@ impl<C: Testbed> Script<C> {
     /// Returns the simulation.
     pub fn simulation(&self) -> Ref<'_, Simulation> {
         Ref::map(self.testbed.borrow(), Testbed::simulation)
+    }
+
+    /// Notes whether the script has reached a situation that it is meant to test. If not, it goes
+    /// on with all its checks, and a run that passes them is
+    /// [skipped](crate::run::Report::skipped). Added in version 0.7.0.
+    pub fn note_reached(&self, is_reached: bool) {
+        if !is_reached {
+            self.is_reached.set(false);
+        }
+    }
+
+    /// Returns whether the script has reached all situations that it has noted.
+    pub(crate) fn is_reached(&self) -> bool {
+        self.is_reached.get()
     }
 
     // ---- time and tasks ----------------------------------------------------------------------

@@ -44,6 +44,22 @@ pub fn failures(catalogue: &Catalogue, case: &Case, runs: &[Report]) -> Option<S
     Some(text)
 }
 
+/// Returns a line for each reason for which runs of a scenario were skipped, with their seeds.
+pub fn skips(case: &Case, runs: &[Report]) -> String {
+    let mut by_reason: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    for run in runs {
+        if let Some(reason) = run.skipped() {
+            by_reason.entry(reason).or_default().push(run.seed);
+        }
+    }
+    let mut text = String::new();
+    for (reason, seeds) in by_reason {
+        let s = if seeds.len() == 1 { "" } else { "s" };
+        let _ = writeln!(text, "{} skipped seed{s} {}: {reason}", case.name(), ranges(seeds));
+    }
+    text
+}
+
 /// Returns `passed`, or `failed` and the reason.
 pub fn ending(outcome: &Outcome) -> String {
     match outcome {

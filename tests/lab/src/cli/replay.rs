@@ -267,7 +267,11 @@ fn write_trace(records: &[&Record], console: &mut Console<'_>) -> io::Result<()>
 /// Describes the result, without wall-clock times, so that every replay prints the same text.
 fn summary(report: &Report) -> String {
     let Report { scenario, totals, .. } = report;
-    let result = if report.outcome.is_ok() { "passed" } else { "FAILED" };
+    let result = match report.skipped() {
+        Some(reason) => &format!("skipped ({reason})"),
+        None if report.outcome.is_ok() => "passed",
+        None => "FAILED",
+    };
     let operations = match report.operations {
         0 => String::new(),
         operations => format!(", {}", count(operations as usize, "client operation")),

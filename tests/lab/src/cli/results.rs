@@ -17,6 +17,8 @@ struct RunObject<'a> {
     config: serde_json::Value,
     passed: bool,
     reason: Option<String>,
+    /// Why a run that has passed proves less than it is meant to.
+    skipped: Option<&'static str>,
     sim_seconds: f64,
     steps: u64,
     rpcs: u64,
@@ -37,6 +39,7 @@ impl<'a> RunObject<'a> {
             config: case.config(),
             passed: run.outcome.is_ok(),
             reason: run.outcome.as_ref().err().map(ToString::to_string),
+            skipped: run.skipped(),
             sim_seconds: run.simulated.as_secs_f64(),
             steps: run.totals.steps,
             rpcs: run.totals.rpcs,

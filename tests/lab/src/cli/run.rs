@@ -73,6 +73,7 @@ pub fn run(
     let mut grade = Grade::new(arguments.mode.graded && is_of_student);
     let mut parts = PartTable::new(arguments.numbering.year);
     let mut first_failure = None;
+    let mut skips = String::new();
     let progress = Progress::new(plan.runs(), console.progress);
     let finished = |case: &Case, runs: Vec<Report>| {
         scenarios += 1;
@@ -89,6 +90,7 @@ pub fn run(
             first_failure.get_or_insert((case.name(), run.seed));
         }
         grade.add(case, &runs);
+        skips += &explain::skips(case, &runs);
         writeln!(console.out, "{}", table_row(name_width, case, &sum))?;
         failures.extend(explain::failures(catalogue, case, &runs));
         Ok(console.out.flush()?)
@@ -97,6 +99,9 @@ pub fn run(
     drop(progress);
     let elapsed = start.elapsed();
 
+    if !skips.is_empty() {
+        write!(console.out, "\n{skips}")?;
+    }
     for failure in &failures {
         write!(console.out, "\n{failure}")?;
     }
@@ -193,6 +198,9 @@ fn table_head(name_width: usize) -> String {
 fn table_row(name_width: usize, case: &Case, sum: &Sum) -> String {
     let runs = sum.runs.max(1);
     let result = match sum.failed {
+        0 if sum.skipped > 0 => {
+            format!("skipped {} of {}", thousands(sum.skipped), thousands(sum.runs))
+        }
         0 => "passed".to_string(),
         failed => format!("FAILED {} of {}", thousands(failed), thousands(sum.runs)),
     };
@@ -215,6 +223,7 @@ fn table_row(name_width: usize, case: &Case, sum: &Sum) -> String {
 struct Sum {
     runs: u64,
     failed: u64,
+    skipped: u64,
     simulated: Duration,
     cpu: Duration,
     checking: Duration,
@@ -229,6 +238,7 @@ impl Sum {
     fn add(&mut self, run: &Report) {
         self.runs += 1;
         self.failed += u64::from(run.outcome.is_err());
+        self.skipped += u64::from(run.skipped().is_some());
         self.simulated += run.simulated;
         self.cpu += run.cpu;
         self.checking += run.checking;
@@ -242,10 +252,19 @@ impl Sum {
     /// Describes how many runs were made, and how many failed.
     fn summary(&self, scenarios: usize, failing: usize) -> String {
         let result = match self.failed {
+            0 if self.skipped > 0 => "none failed".to_string(),
             0 => "all passed".to_string(),
             failed => format!("{} FAILED in {}", thousands(failed), count(failing, "scenario")),
         };
-        format!("{}, {}: {result}", count(scenarios, "scenario"), count(self.runs as usize, "run"))
+        let skipped = match self.skipped {
+            0 => String::new(),
+            skipped => format!(", {} skipped", thousands(skipped)),
+        };
+        format!(
+            "{}, {}: {result}{skipped}",
+            count(scenarios, "scenario"),
+            count(self.runs as usize, "run")
+        )
     }
 
     fn figures(&self, seeds: u64, elapsed: Duration) -> String {

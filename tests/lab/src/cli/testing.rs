@@ -26,6 +26,7 @@ use super::watchdog::{STEP_TIMEOUT, TimedRun, is_endless};
 use harness::run::{Options, Report};
 use scenarios::catalogue::Catalogue;
 use std::env;
+use std::io::{self, Write};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -71,6 +72,8 @@ pub fn run_seeds(
     if let Some(text) = explain::failures(catalogue, case, &runs) {
         return Err(text);
     }
+    // Unlike `eprint!`, this also shows for a test that passes.
+    let _ = io::stderr().write_all(explain::skips(case, &runs).as_bytes());
     let Some(first) = runs.first() else { return Ok(()) };
     let again = TimedRun::of(case, first.seed).run(&Options::default(), step_timeout).fingerprint;
     if again == first.fingerprint {

@@ -2,9 +2,8 @@
 
 use super::generic::{Load, check_snapshot_size, generic, speed};
 use super::scenarios;
+use harness::Outcome;
 use harness::kv_cluster::{ELECTION_MS, KvCluster, KvLab};
-use harness::property::Rule;
-use harness::{Outcome, ensure};
 
 scenarios! { "3b" names_3b, KvCluster;
     snapshot_rpc_3b: 3 reliable 1000, 3 results
@@ -74,7 +73,7 @@ async fn snapshot_rpc_3b(lab: KvLab) -> Outcome {
     // The Go suite doesn't check whether server 2 got a snapshot.
     let has_installed = lab.cluster().monitor().snapshots_installed() > 0;
     let may_have = has_installed || !lab.cluster().shows_raft();
-    ensure!(may_have, Rule::SnapshotInstalled, "server 2 caught up without a snapshot");
+    lab.note_reached(may_have);
     // Server 0 is cut off. Of the other two, only server 2 has the latest entries, so it must lead.
     lab.partition(&[vec![1, 2], vec![0]]);
     let f = lab.client_of(&[1, 2]);

@@ -28,7 +28,7 @@ async fn lost_replies_replicasx(lab: KvsrvLab) -> Outcome {
         let (before, writer) = (sent(), client.clone());
         set_links(&lab, &servers, &[client.id], false);
         let put = lab.spawn(async move { writer.write("x", &lost.to_string(), version).await });
-        lab.poll(1, 10_000, || sent() > before + lost).await;
+        lab.note_reached(lab.poll(1, 10_000, || sent() > before + lost).await);
         set_links(&lab, &servers, &[client.id], true);
         lab.within(LAST_OPERATIONS, "a put whose first replies were lost", put).await??;
         client.check("x", &lost.to_string(), version + 1).await?;
@@ -55,6 +55,7 @@ async fn deposed_leader_replicasx(lab: KvsrvLab) -> Outcome {
         connect(&lab, &[old.id], &new.others, true);
         let is_deposed = || lab.status(old.id).is_none_or(|it| !it.is_leader);
         let is_deposed = lab.poll(10, 2_000, is_deposed).await;
+        lab.note_reached(is_deposed);
         connect(&lab, &[old.id], &new.others, false);
         ensure!(
             !is_deposed || lab.poll(10, 1_100, || replies() > before).await,

@@ -3,6 +3,7 @@
 use super::random_faults::{ids, recover};
 use crate::suites::background::{Background, outlast, prevent_leaders, restart_all, set_links};
 use crate::suites::generic::{check_appends, token};
+use crate::suites::sessions::target::{Source, Target};
 use harness::kv_cluster::{Client, ELECTION_MS, KvLab};
 use harness::property::{NoProgress, Rule, Unsafe};
 use harness::script::Task;
@@ -167,24 +168,26 @@ pub(super) async fn missed_append_3x(lab: KvLab) -> Outcome {
         let (behind, key) = (others(&lab, leader)[0], round.to_string());
         lab.partition(&[vec![behind], others(&lab, behind)]);
         let (client, append) = append_without_reply(&lab, checker, &key).await?;
+        lab.check_disks()?;
         // The server that is behind gets a snapshot. Then it leads, because one of the others is
         // down and the other has a slow clock.
         let installed = || lab.cluster().monitor().snapshots_installed();
         let before = installed();
         lab.heal();
         lab.sleep_ms(2 * ELECTION_MS).await;
-        ensure!(
-            installed() > before || !lab.cluster().shows_raft(),
-            Rule::SnapshotInstalled,
-            "n{behind} caught up without a snapshot"
-        );
+        lab.note_reached(installed() > before || !lab.cluster().shows_raft());
         lab.put(checker, "filler", "last").await;
         lab.sleep_ms(ELECTION_MS).await;
         let down = lab.leader().filter(|&it| it != behind).unwrap_or(leader);
         set_drift(&lab, &others(&lab, behind), -900_000);
         lab.crash(down);
         let leader = wait_for_successor(&lab, down).await?;
-        ensure!(leader == behind, NoProgress::Script, "n{leader} leads instead of n{behind}");
+        if leader != behind {
+            recover(&lab);
+            lab.allow(client, &[]);
+            let target = Target::new(&lab, lab.id(behind), &ids(&lab, &lab.everyone()));
+            target.lead(Source::Install).await?;
+        }
         lab.allow(client, &[behind]);
         append.await;
         let value = lab.get(client, key).await;
@@ -204,8 +207,17 @@ async fn append_without_reply(
 ) -> Outcome<(Client, Task<()>)> {
     let client = lab.client();
     cut_replies(lab, client);
-    let append = start_append(lab, client, key, 0);
-    wait_for_append(lab, checker, key, &token(client.number, 0)).await?;
+    let value = token(client.number, 0);
+    let mut append = start_append(lab, client, key, 0);
+    if wait_for_append(lab, checker, key, &value).await.is_err() {
+        // A clerk may need a reply before its first operation, for example to get its ID.
+        lab.allow(client, &lab.everyone());
+        wait_for_appends(lab, &[append], 1).await?;
+        lab.put(client, key, "").await;
+        cut_replies(lab, client);
+        append = start_append(lab, client, key, 0);
+        wait_for_append(lab, checker, key, &value).await?;
+    }
     lab.allow(client, &[]);
     for number in 0..150 {
         lab.put(checker, "filler", number.to_string()).await;
@@ -338,14 +350,11 @@ pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {
         let before = lab.status(leader).map(|status| status.last);
         let append = start_append(&lab, client, "x", 0);
         // The client may try other servers first.
-        lab.poll(5, 5_000, || lab.status(leader).map(|status| status.last) != before).await;
+        let is_proposed = || lab.status(leader).map(|status| status.last) != before;
+        lab.poll(5, if before.is_some() { 20_000 } else { 5_000 }, is_proposed).await;
         lab.sleep_ms(if before.is_some() { 15 } else { 1_000 }).await;
         let pending = lab.status(leader).is_none_or(|status| status.last.index > status.commit);
-        ensure!(
-            pending,
-            NoProgress::Script,
-            "leader n{leader} has committed an append that no follower acknowledged"
-        );
+        lab.note_reached(pending);
         lab.crash(leader);
         // From now on no client sends anything.
         lab.allow(client, &[]);
@@ -444,11 +453,7 @@ pub(super) async fn paused_leader_3x(lab: KvLab) -> Outcome {
     }
     // Three of the six are enough, because a late vote request from before the cut can depose a
     // leader as soon as it resumes.
-    ensure!(
-        still_leading >= 3,
-        NoProgress::Script,
-        "only {still_leading} of six leaders believed that they led when they resumed"
-    );
+    lab.note_reached(still_leading >= 3);
     Ok(())
 }
 

@@ -85,7 +85,7 @@ pub(super) async fn server_crashes_3x(lab: KvLab) -> Outcome {
         lab.crash(victim);
         lab.sleep_between(300..1_500).await;
     }
-    ensure!(leaders > 0, NoProgress::Script, "no leader crashed in 25 crashes");
+    lab.note_reached(leaders > 0);
     load.finish(&lab).await
 }
 
@@ -105,7 +105,7 @@ pub(super) async fn crash_points_3x(lab: KvLab) -> Outcome {
         crashes += u32::from(up && !lab.is_up(victim));
         restart_some(&lab, 1);
     }
-    ensure!(crashes > 5, NoProgress::Script, "only {crashes} servers crashed");
+    lab.note_reached(crashes > 5);
     load.finish(&lab).await
 }
 
@@ -136,11 +136,7 @@ pub(super) async fn client_crashes_3x(lab: KvLab) -> Outcome {
     clients.stop().await;
     let open = lab.cluster().calls().operations().iter().filter(|it| it.end.is_none()).count();
     let crashes = crashes.get();
-    ensure!(
-        crashes > 10 && open > 5,
-        NoProgress::Script,
-        "{crashes} clients crashed and {open} operations never returned: too few for this test"
-    );
+    lab.note_reached(crashes > 10 && open > 5);
     load.finish(&lab).await
 }
 

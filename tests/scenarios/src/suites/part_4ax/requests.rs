@@ -144,7 +144,7 @@ async fn replace_and_lead_again(lab: &ShardLab, checker: Admin) -> Outcome {
     lab.sleep_ms(30).await;
     connect(lab, &[new.id], &[old.id], true);
     let last_entry = |server| lab.status(server).map(|it| it.last);
-    lab.poll(1, 1_000, || last_entry(old.id) == last_entry(new.id)).await;
+    lab.note_reached(lab.poll(1, 1_000, || last_entry(old.id) == last_entry(new.id)).await);
     lab.crash(new.id);
     old.catch_up().await;
     new.regain_followers();

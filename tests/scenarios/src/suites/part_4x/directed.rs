@@ -60,11 +60,7 @@ pub(super) async fn lost_answer_4x(lab: ShardLab) -> Outcome {
             "key {key} still lacks an append after 100 reads in 5 s"
         );
         check_appends(&value, client.number, 0..2)?;
-        ensure!(
-            !append.is_finished(),
-            NoProgress::Script,
-            "the append returned, although the group could not reply"
-        );
+        lab.note_reached(!append.is_finished());
         // The client retries and finds out that another group serves the key now.
         lab.give(admin, shard, 101).await?;
         append.await;

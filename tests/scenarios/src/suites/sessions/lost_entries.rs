@@ -165,6 +165,7 @@ async fn read_and_leave_copies<C: KvTestbed>(store: &Store<C>, client: Client, l
     let read = store.start(client, KvOp::get("g"));
     let sent = |to| lab.simulation().world().links().sent(client.id, to);
     lab.poll(50, 5_000, || leader.others.iter().all(|&to| sent(to) >= 3)).await;
+    lab.note_reached(leader.others.iter().all(|&to| sent(to) > 0));
     set_links(lab, &[client.id], &[leader.id], true);
     read.await;
 }

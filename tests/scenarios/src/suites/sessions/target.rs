@@ -63,9 +63,14 @@ impl<C: Testbed> Target<C> {
         let Some(id) = leader_of(lab, servers) else {
             fail!(NoProgress::OneLeader, "none of {servers:?} became leader within five seconds");
         };
+        Ok(Self::new(lab, id, servers))
+    }
+
+    /// Chooses the server `id` of these servers.
+    pub fn new(lab: &Script<C>, id: NodeId, servers: &[NodeId]) -> Self {
         let mut others = servers.to_vec();
         others.retain(|other| *other != id);
-        Ok(Self { lab: lab.clone(), id, others })
+        Self { lab: lab.clone(), id, others }
     }
 
     /// Chooses a follower of these servers.
