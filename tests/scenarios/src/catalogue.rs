@@ -71,13 +71,15 @@ impl Case {
     /// the runs differ.
     pub fn run(&self, seed: u64, options: &Options) -> Report {
         let options = self.options(options);
-        let first = (self.runner)(seed, &options);
+        let mut first = (self.runner)(seed, &options);
         let is_endless = first.outcome.as_ref().is_err_and(|why| why.property == ENDLESS);
         if !self.is_graded || is_endless {
             return first;
         }
         let options = Options { trace: Trace::off(), record_states: false, ..options };
         let second = (self.runner)(seed, &options);
+        first.cpu += second.cpu;
+        first.checking += second.checking;
         let is_same = |a: &Report, b: &Report| {
             (a.fingerprint, a.simulated, a.totals, &a.outcome)
                 == (b.fingerprint, b.simulated, b.totals, &b.outcome)

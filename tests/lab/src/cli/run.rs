@@ -88,6 +88,8 @@ pub fn run(
         parts.add(&case.scenario, sum.runs, sum.failed);
         if let Some(run) = runs.iter().find(|run| run.outcome.is_err()) {
             first_failure.get_or_insert((case.name(), run.seed));
+            // The description of the failure repeats this run.
+            total.add_cost(run);
         }
         grade.add(case, &runs);
         skips += &explain::skips(case, &runs);
@@ -97,6 +99,10 @@ pub fn run(
     };
     plan.run(arguments.fail_fast, &progress, finished)?;
     drop(progress);
+    let mut objection = String::new();
+    if total.failed == 0 && !arguments.mode.graded && is_of_student {
+        objection = find_objection(catalogue, &plan, &mut total)?;
+    }
     let elapsed = start.elapsed();
 
     if !skips.is_empty() {
@@ -129,9 +135,7 @@ pub fn run(
     if arguments.mode.graded && total.runs == plan.runs() {
         write!(console.out, "{grade}")?;
     }
-    if total.failed == 0 && !arguments.mode.graded && is_of_student {
-        print_objection(catalogue, &plan, console)?;
-    }
+    write!(console.out, "{objection}")?;
     if arguments.seeds.is_default() && total.failed == 0 {
         print_hint(catalogue, arguments, console)?;
     }
@@ -166,26 +170,31 @@ fn print_hint(
     Ok(())
 }
 
-/// Runs the first seed of each scenario as the grader does, and prints the first failure.
-fn print_objection(
+/// Runs the first seed of each scenario as the grader does, and describes the first failure, if
+/// there is one. Adds the time of these runs to `total`.
+fn find_objection(
     catalogue: &Catalogue,
     passed: &Plan<'_>,
-    console: &mut Console<'_>,
-) -> Result<(), Stop> {
+    total: &mut Sum,
+) -> Result<String, Stop> {
     let graded = catalogue.clone().graded();
     let cases: Vec<&Case> = passed.cases.iter().filter_map(|it| graded.find(it.name())).collect();
     let seeds = passed.seeds.start..passed.seeds.start + 1;
     let plan = Plan { cases: &cases, seeds, ..*passed };
+    let mut objection = String::new();
     plan.run(true, &Progress::new(0, false), |case, runs| {
+        for run in &runs {
+            total.add_cost(run);
+        }
         let [Report { seed, outcome: Err(why), .. }] = &runs[..] else { return Ok(()) };
         let (name, part, program) = (case.name(), case.scenario.part, catalogue.program());
-        writeln!(
-            console.out,
+        objection = format!(
             "\nThe grader checks more, and this would fail:\n  {name} with seed {seed}: {why}\n\
-             To make the same checks: {program} run {part} --graded",
-        )?;
+             To make the same checks: {program} run {part} --graded\n"
+        );
         Ok(())
-    })
+    })?;
+    Ok(objection)
 }
 
 fn table_head(name_width: usize) -> String {
@@ -240,13 +249,17 @@ impl Sum {
         self.failed += u64::from(run.outcome.is_err());
         self.skipped += u64::from(run.skipped().is_some());
         self.simulated += run.simulated;
-        self.cpu += run.cpu;
-        self.checking += run.checking;
+        self.add_cost(run);
         self.rpcs += run.totals.rpcs;
         self.bytes += run.totals.bytes;
         self.commands += run.commands;
         self.operations += run.operations;
         self.steps += run.totals.steps;
+    }
+
+    fn add_cost(&mut self, run: &Report) {
+        self.cpu += run.cpu;
+        self.checking += run.checking;
     }
 
     /// Describes how many runs were made, and how many failed.
