@@ -80,6 +80,28 @@ fn code<'a>(sources: impl Iterator<Item = &'a str>) -> Vec<String> {
     sources.map(|it| code_of(it).replace([' ', ','], "")).collect()
 }
 
+/// Drops the copies beside a folder that has the lab's name, such as `lab3 - Copy` beside `lab3`.
+/// Returns a sentence about each.
+fn drop_copies(places: &mut Vec<Found<'_>>) -> Vec<String> {
+    let folders: Vec<&Path> = places.iter().filter_map(|it| Path::new(it.file).parent()).collect();
+    let mut remarks = Vec::new();
+    places.retain(|it| {
+        let folder = Path::new(it.folder());
+        let original = folder.with_file_name(it.lab.package());
+        let is_copy =
+            folder.parent().is_some() && folder != original && folders.contains(&&*original);
+        if is_copy {
+            remarks.push(format!(
+                "`{}/` is graded, and not `{}`.",
+                original.display(),
+                it.folder()
+            ));
+        }
+        !is_copy
+    });
+    remarks
+}
+
 /// Keeps only the latest copy of a lab, if the names of the archives say which one that is. Returns
 /// a sentence about the choice.
 fn keep_latest(places: &mut Vec<Found<'_>>) -> Option<String> {
@@ -138,6 +160,9 @@ impl AnySubmission {
             has_begun |= !is_skeleton;
             if (is_skeleton || !selection.parts.include_any(lab)) && !needed.contains(&lab) {
                 continue;
+            }
+            if !is_skeleton {
+                remarks.extend(drop_copies(&mut places));
             }
             if !is_skeleton && places.len() > 1 {
                 remarks.extend(keep_latest(&mut places));

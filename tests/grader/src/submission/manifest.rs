@@ -96,7 +96,7 @@ impl Found<'_> {
     }
 
     /// Returns the folder of the crate: empty, or with a `/` at the end.
-    fn folder(&self) -> &str {
+    pub fn folder(&self) -> &str {
         self.file.strip_suffix("Cargo.toml").unwrap_or_default()
     }
 

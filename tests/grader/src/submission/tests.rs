@@ -260,6 +260,19 @@ fn labs_can_be_eight_folders_deep() {
 }
 
 #[test]
+fn a_copy_beside_a_lab_is_ignored() {
+    let read = of(&[
+        ("labs/lab2 - Copy/Cargo.toml", MANIFEST),
+        ("labs/lab2 - Copy/src/lib.rs", "old"),
+        ("labs/lab2/Cargo.toml", MANIFEST),
+        ("labs/lab2/src/lib.rs", "new"),
+    ])
+    .unwrap();
+    assert_eq!(read.crates[0].files["src/lib.rs"], "new");
+    assert_eq!(read.remarks, ["`labs/lab2/` is graded, and not `labs/lab2 - Copy/`."]);
+}
+
+#[test]
 fn unsupported_settings_are_refused() {
     for (more, errors) in [
         ("rand = \"0.9\"", "doesn't have the dependency `rand`: use only serde, lab, labgob"),
