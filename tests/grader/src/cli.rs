@@ -64,6 +64,12 @@ fn grade(arguments: &Arguments) -> Result<bool, String> {
     let root = root(arguments.tree.as_deref())?;
     let selection = Selection::new(&root, rules.parts.clone())?;
     let assignment = Assignment::new(arguments, &sources, &names, &rules, &selection)?;
+    for extra in rules.parts.missing_extras() {
+        eprintln!(
+            "warning: without part {extra}, a solution that loses data can get all points; add \
+             {extra} when the whole lab is due"
+        );
+    }
     check_kernel(&rules)?;
     let cores = || thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let jobs = arguments.jobs.map_or_else(cores, usize::from);

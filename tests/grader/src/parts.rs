@@ -53,6 +53,15 @@ impl Parts {
         all_parts().any(|part| lab.has(part) && self.has(part))
     }
 
+    /// Returns the extra parts that aren't selected, although another part of their lab is.
+    pub(crate) fn missing_extras(&self) -> Vec<&'static str> {
+        let is_of_graded_lab =
+            |part| AnyLab::all().any(|lab| lab.has(part) && self.include_any(lab));
+        all_parts()
+            .filter(|&it| it.ends_with('x') && !self.has(it) && is_of_graded_lab(it))
+            .collect()
+    }
+
     /// Returns the selected parts as text, such as `2A, 2B`, or `None` if all parts are selected.
     pub fn titles(&self) -> Option<String> {
         self.0.as_ref().map(|names| names.join(", ").to_uppercase())
@@ -89,6 +98,14 @@ mod tests {
         );
         let error = Parts::named(&["everything"]).unwrap_err();
         assert!(error.starts_with("there is no part `everything`: use one of 2a, "), "{error}");
+    }
+
+    #[test]
+    fn a_lab_without_its_extra_part_is_noticed() {
+        let missing = |names: &[&str]| Parts::named(names).unwrap().missing_extras();
+        assert_eq!(missing(&["3a", "3b"]), ["3x"]);
+        assert_eq!(missing(&["2a", "2x", "4b"]), ["4x"]);
+        assert!(missing(&["4a", "lock"]).is_empty() && Parts::all().missing_extras().is_empty());
     }
 
     #[test]
