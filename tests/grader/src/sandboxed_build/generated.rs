@@ -89,7 +89,9 @@ impl SandboxedBuild {
         let folder = if package == "lab" { "tests/lab" } else { package };
         // One build serves all labs, so it has the scenarios of all, and the solutions that any of them builds on.
         let labs = AnyLab::all().map(AnyLab::package);
-        let features: Vec<&str> = labs.chain(["store"]).filter(|_| package == "lab").collect();
+        // Submissions see the store only in lab 4B, and only with the reference master.
+        let store = (!self.withheld.contains(&"lab4a")).then_some("store");
+        let features: Vec<&str> = labs.chain(store).filter(|_| package == "lab").collect();
         let has_all_solutions = self.allowed.contains(&Allow::Reference);
         json!({ "path": self.root.join(folder), "default-features": has_all_solutions, "features": features })
     }
