@@ -8,7 +8,7 @@
 mod generated;
 mod toolchain;
 
-pub use generated::PACKAGES;
+pub use admission::PACKAGES;
 
 use crate::Stopwatch;
 use crate::lab::AnyLab;

@@ -147,8 +147,9 @@ impl AnySubmission {
             }
         }
         let labs: BTreeSet<AnyLab> = found.keys().copied().collect();
-        let code_in =
-            |it: &Found<'_>| code(it.sources(tree, &mut Vec::new()).values().map(String::as_str));
+        let code_in = |it: &Found<'_>| {
+            code(it.package(tree).sources(&mut Vec::new()).values().map(String::as_str))
+        };
         let (mut crates, mut needed, mut has_begun) =
             (Vec::new(), BTreeSet::<AnyLab>::new(), false);
         let mut remarks = Vec::new();

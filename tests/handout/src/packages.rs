@@ -10,7 +10,7 @@ use std::path::Path;
 use toml::{Table, Value};
 
 /// The packages that labs compile, with their folders.
-const PACKAGES: [(&str, &str); 15] = [
+const PACKAGES: [(&str, &str); 16] = [
     ("labgob", "labgob"),
     ("labrpc", "labrpc"),
     ("runtime", "labrpc/runtime"),
@@ -26,6 +26,7 @@ const PACKAGES: [(&str, &str); 15] = [
     ("harness", "tests/harness"),
     ("scenarios", "tests/scenarios"),
     ("lab", "tests/lab"),
+    ("admission", "tests/admission"),
 ];
 
 /// The first pages of these packages explain their solutions, unless the feature is on.
@@ -73,6 +74,9 @@ pub fn files(root: &Path, course: &Course) -> Result<Files, String> {
                 lib,
                 format!("//! The types that solutions of the labs share.\n{code}").into(),
             );
+        }
+        if package == "admission" {
+            add_module(root, &format!("{source}/main.rs"), &source, &is_on, &mut files)?;
         }
         // Pages are included in the programs.
         for path in paths_below(root, &source)? {

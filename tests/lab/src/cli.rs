@@ -17,6 +17,7 @@
 //! | 3 | `check-history` reached its limit without an answer, or a rare event that `fuzz` expects never occurred |
 //! | 141 | standard output was closed early, as by `head` |
 
+mod admission;
 mod arguments;
 mod check_history;
 mod determinism;
@@ -263,8 +264,8 @@ fn dispatch(
         }
     };
     match &arguments.command {
-        None => run::run(catalogue, &arguments.run, console),
-        Some(Command::Run(it)) => run::run(catalogue, it, console),
+        None => run::run(catalogue, &arguments.run, caller, console),
+        Some(Command::Run(it)) => run::run(catalogue, it, caller, console),
         Some(Command::Replay(it)) => replay::replay(catalogue, it, caller, console),
         Some(Command::Play(it)) => play::play(catalogue, it, caller, console),
         Some(Command::List(it)) => list::list(catalogue, it, console),

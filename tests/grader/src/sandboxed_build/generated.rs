@@ -4,15 +4,11 @@ use super::SandboxedBuild;
 use crate::lab::AnyLab;
 use crate::rules::Allow;
 use crate::submission::AnyCrate;
+use admission::PACKAGES;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
-
-/// Packages of this workspace that a submission can depend on. Only `lab` is needed: it
-/// re-exports the others.
-pub const PACKAGES: [&str; 7] =
-    ["lab", "labgob", "labrpc", "raft", "kvraft", "shardmaster", "shardkv"];
 
 /// The source of a replacement for the package `lab`, without the reference solutions.
 const PROVIDED: &str = include_str!("provided.rs");

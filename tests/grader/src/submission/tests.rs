@@ -298,6 +298,7 @@ fn unsupported_settings_are_refused() {
 
 #[test]
 fn a_lab_can_depend_on_an_earlier_one() {
+    assert!(AnyLab::all().map(AnyLab::package).eq(admission::LABS));
     let lab3 = "[package]\nname = \"lab3\"\n[dependencies]\nlab2 = { path = \"../lab2\" }\n\
                 [dev-dependencies]\nproptest = \"1\"\n[features]\nx = []\n[profile.dev]\nopt-level = 1";
     let read = of(&[

@@ -3,9 +3,9 @@
 //! Only manifests, Rust sources and cargo's settings are kept. Hidden files and `target` folders
 //! are ignored, so that people can hand in their folder as it is.
 
+use admission::is_source;
 use std::collections::BTreeMap;
 use std::io::Read;
-use std::path::Path;
 
 /// The maximum size of the sources of a submission, in bytes.
 pub const BYTES: u64 = 16 << 20;
@@ -144,11 +144,6 @@ pub fn is_needed(name: &str) -> bool {
     (is_source(name) || is_settings || file == "Cargo.toml")
         && name.matches('/').count() <= FILE_DEPTH
         && !is_ignored(name)
-}
-
-/// Whether a file is a Rust source, by its extension.
-pub fn is_source(name: &str) -> bool {
-    Path::new(name).extension().is_some_and(|it| it == "rs")
 }
 
 /// Whether a file or folder is hidden, generated, or a sample in a clone of this repository. Below `src`, a folder named `target` is a module and isn't ignored.

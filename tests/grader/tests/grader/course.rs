@@ -87,6 +87,12 @@ fn hand_outs_compile_without_warnings_and_test_a_solution() {
     let (is_ok, said) = cargo(&course, "versions", &["test", "--test", "versions"]);
     assert!(is_ok && said.contains("10 passed"), "{said}");
 
+    let global = course.join("docs/labs/versions/src/global.rs");
+    fs::write(&global, "static X: u8 = 0;").unwrap();
+    let (is_ok, said) = cargo(&course, "versions", &["run", "--", "run", "lock", "--graded"]);
+    assert!(!is_ok && said.contains("0 points:\n  versions/src/global.rs:1: `static`"), "{said}");
+    fs::remove_file(global).unwrap();
+
     solve(&course.join("docs/labs/versions/src"), false);
     let manual = fs::read_to_string(root().join("docs/learn/GRADING.md")).unwrap();
     let (_, quoted) = manual.split_once("$ cargo run -- run --graded\n...\n").unwrap();

@@ -13,6 +13,8 @@ pub struct Grade {
     cap: Cap,
     /// The first violation of safety: its property, scenario and seed.
     violation: Option<String>,
+    /// The grader's objections to the sources and dependencies.
+    pub broken_rules: Vec<String>,
 }
 
 /// What the student's `handout.toml` says about the points after a violation of safety.
@@ -66,7 +68,7 @@ impl Grade {
             Ok(folder) if is_of_student => Cap::around(&folder),
             _ => Cap::None,
         };
-        Self { parts: Vec::new(), cap, violation: None }
+        Self { parts: Vec::new(), cap, violation: None, broken_rules: Vec::new() }
     }
 
     /// Adds the result of a scenario, unless it has no points.
@@ -103,6 +105,11 @@ fn share(credit: u64, possible: u32) -> String {
 
 impl fmt::Display for Grade {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.broken_rules.is_empty() {
+            let lines = self.broken_rules.join("\n  ");
+            writeln!(f, "The grader refuses this lab, so it gets 0 points:\n  {lines}")?;
+            writeln!(f, "The points below count only if you fix that, or your course allows it.")?;
+        }
         if self.parts.is_empty() {
             return writeln!(f, "These scenarios have no points.");
         }

@@ -3,11 +3,12 @@
 use super::arguments::{Numbering, RunMode, SeedOptions, choose};
 use super::grade::Grade;
 use super::parts::PartTable;
+use super::play::Caller;
 use super::pool::{Order, Plan, Progress};
 use super::results::ResultsFile;
 use super::text::{count, seeds, stretch, thousands};
 use super::toolkit::{Console, FAILED, Jobs, Stop, WELL};
-use super::{DEFAULT_SEEDS, explain};
+use super::{DEFAULT_SEEDS, admission, explain};
 use clap::Args;
 use harness::run::Report;
 use scenarios::catalogue::{Case, Catalogue};
@@ -56,6 +57,7 @@ pub struct Arguments {
 pub fn run(
     catalogue: &Catalogue,
     arguments: &Arguments,
+    caller: Caller,
     console: &mut Console<'_>,
 ) -> Result<u8, Stop> {
     let catalogue = &arguments.numbering.apply(arguments.mode.apply(catalogue))?;
@@ -132,14 +134,19 @@ pub fn run(
         let skipped = count((plan.runs() - total.runs) as usize, "run");
         writeln!(console.out, "{skipped} skipped after the endless loop")?;
     }
+    if arguments.mode.graded && caller == Caller::Main {
+        console.out.flush()?;
+        grade.broken_rules = admission::broken_rules(console);
+    }
+    let is_well = total.failed == 0 && grade.broken_rules.is_empty();
     if arguments.mode.graded && total.runs == plan.runs() {
         write!(console.out, "{grade}")?;
     }
     write!(console.out, "{objection}")?;
-    if arguments.seeds.is_default() && total.failed == 0 {
+    if arguments.seeds.is_default() && is_well {
         print_hint(catalogue, arguments, console)?;
     }
-    Ok(if total.failed == 0 { WELL } else { FAILED })
+    Ok(if is_well { WELL } else { FAILED })
 }
 
 fn print_head(plan: &Plan<'_>, name_width: usize, console: &mut Console<'_>) -> Result<(), Stop> {
