@@ -1,5 +1,7 @@
 //! Directed scenarios: the script decides which links work.
 
+mod retry;
+
 use super::random_faults::{ids, recover};
 use crate::suites::background::{Background, outlast, prevent_leaders, restart_all, set_links};
 use crate::suites::generic::{check_appends, token};
@@ -7,8 +9,9 @@ use crate::suites::sessions::target::{Source, Target};
 use harness::kv_cluster::{Client, ELECTION_MS, KvLab};
 use harness::property::{NoProgress, Rule, Unsafe};
 use harness::script::Task;
-use harness::{Failure, Outcome, ensure, fail};
+use harness::{Outcome, ensure, fail};
 use labrpc::Network;
+use retry::wait_for_retry;
 use std::time::Duration;
 
 /// How long operations may take after the faults: enough for an election and some retries.
@@ -285,7 +288,7 @@ async fn lead_again_with_shorter_log(lab: &KvLab) -> Outcome {
     let mut appends: Vec<_> = first.iter().map(|&it| start_append(lab, it, "x", 0)).collect();
     let successor = wait_for_successor(lab, leader).await?;
     lab.sleep_ms(ELECTION_MS).await;
-    for client in first {
+    for &client in &first {
         lab.allow(client, &[]);
     }
     let last = lab.client_of(&[leader]);
@@ -299,43 +302,13 @@ async fn lead_again_with_shorter_log(lab: &KvLab) -> Outcome {
     lab.crash(down);
     let next = wait_for_successor(lab, down).await?;
     lab.allow(last, &lab.everyone());
-    wait_for_retry(lab, last, &appends, next).await?;
+    wait_for_retry(lab, last, &appends[CLIENTS - 1], next).await?;
     set_drift(lab, &others(lab, leader), 0);
     recover(lab);
-    wait_for_appends(lab, &appends, CLIENTS).await
-}
-
-/// Waits for the only append whose client is connected. A failure is at the leader's last message
-/// to that client.
-async fn wait_for_retry(
-    lab: &KvLab,
-    client: Client,
-    appends: &[Task<()>],
-    leader: usize,
-) -> Outcome {
-    let replies = || lab.simulation().world().links().sent(lab.id(leader), client.id);
-    let moment = || (lab.simulation().world().events(), lab.now().as_nanos());
-    let mut seen = replies();
-    let (mut event, mut nanos) = moment();
-    let mut what = "hasn't replied to it since this event";
-    for waited_ms in 0..RECOVERY_MS {
-        if waited_ms % 50 == 0 && count_finished(appends) > 0 {
-            return Ok(());
-        }
-        lab.sleep_ms(1).await;
-        if replies() > seen {
-            seen = replies();
-            (event, nanos) = moment();
-            what = "has last replied to it at this event";
-        }
+    for (client, append) in first.into_iter().zip(&appends) {
+        wait_for_retry(lab, client, append, next).await?;
     }
-    let facts = format!(
-        "client {} ({}) has repeated its append for {RECOVERY_MS} ms, and leader n{leader} \
-         {what}. Likely cause: the server has proposed this request in an earlier term, has lost \
-         that entry, and doesn't propose it again",
-        client.number, client.id
-    );
-    Err(Failure { event, nanos, ..Failure::new(NoProgress::RetryServed, facts) })
+    Ok(())
 }
 
 pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {
