@@ -1,5 +1,8 @@
 //! Each solution passes, each mistake is caught, and the tools explain the mistakes.
 
+#[path = "trials/verdicts.rs"]
+mod verdicts;
+
 use designs::DESIGNS;
 use designs::trial::Trial;
 use std::fs;

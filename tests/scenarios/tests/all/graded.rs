@@ -103,7 +103,8 @@ fn grades_require_a_view_below_a_service_too() {
 #[test]
 fn reference_passes_all_scenarios_as_graded() {
     for case in Catalogue::reference().graded().cases() {
-        assert_eq!(case.run(5, &Options::default()).outcome, Ok(()), "{}", case.name());
+        let report = case.run(5, &Options::default());
+        assert_eq!((report.skipped(), report.outcome), (None, Ok(())), "{}", case.name());
     }
 }
 
