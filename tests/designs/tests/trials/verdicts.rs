@@ -58,10 +58,10 @@ fn a_hash_map_in_a_snapshot_is_only_not_deterministic() {
 }
 
 #[test]
-fn a_stale_read_comes_before_the_check_of_the_script() {
+fn a_wrong_reply_comes_before_the_check_of_the_script() {
     says(
         "lab4b --mistake read_without_log run cut_off_4x --seed 0",
-        &["reason:    linearizability: not linearizable (stale read)", "the run ended with get: "],
+        &["reason:    linearizability: ", "the run ended with get: "],
     );
 }
 

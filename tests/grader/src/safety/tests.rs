@@ -7,8 +7,16 @@ use std::fs;
 use std::path::Path;
 
 /// No graded scenario uses the modules with these names.
-const UNGRADED: [&str; 7] =
-    ["fuzz", "gateway_cluster", "group_cluster", "part_server", "recorded", "service", "tests"];
+const UNGRADED: [&str; 8] = [
+    "fuzz",
+    "gateway_cluster",
+    "group_cluster",
+    "part_server",
+    "recorded",
+    "scale",
+    "service",
+    "tests",
+];
 
 /// Returns the Rust sources at or below a path, without their unit tests.
 fn read(path: &Path) -> String {

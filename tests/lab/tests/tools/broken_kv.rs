@@ -257,3 +257,9 @@ fn a_violation_of_linearizability_is_explained() {
     ];
     assert_contains(&text, &lines);
 }
+
+#[test]
+fn a_stale_read_is_not_called_a_missing_append() {
+    let text = finds(Bug::ReadsAtLeader, "late_replies_3x", "linearizability");
+    assert_contains(&text, &["reason:    linearizability: not linearizable (stale read)"]);
+}

@@ -280,7 +280,7 @@ fn the_json_file_is_the_same_on_any_number_of_threads() {
     let fingerprint = run["fingerprint"].as_str().unwrap();
     assert_eq!(fingerprint.len(), 16);
     assert!(u64::from_str_radix(fingerprint, 16).is_ok());
-    assert_eq!(run.as_object().unwrap().len(), 13, "and two CPU times");
+    assert_eq!(run.as_object().unwrap().len(), 14, "and two CPU times");
 }
 
 #[test]
