@@ -4,8 +4,9 @@
 use super::replicas::{client_of, generic, speed};
 use crate::suites::generic::{Load, check_snapshot_size};
 use crate::suites::scenarios;
-use harness::Outcome;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
+use harness::property::Rule;
+use harness::{Outcome, ensure};
 
 scenarios! { "snapshots" names_snapshots, KvsrvCluster;
     rpc_snapshots: 3 reliable 1000, 4 results ["TestSnapshotRPC4C"]
@@ -52,6 +53,8 @@ async fn rpc_snapshots(lab: KvsrvLab) -> Outcome {
     // A majority needs the late server, and the log lacks the entries that it has missed.
     only(a, late, b).write("last", "x", 0).await?;
     let installed = lab.simulation().cluster(0).snapshots_installed();
+    let (_, snapshot) = lab.largest_on_disk();
+    ensure!(snapshot > 0, Rule::SnapshotTaken, "no server has a snapshot after 50 puts");
     lab.note_reached(installed > 0);
     // Of these two, only the late server has the last put, so it must lead.
     let client = only(b, late, a);
