@@ -80,6 +80,28 @@ fn code<'a>(sources: impl Iterator<Item = &'a str>) -> Vec<String> {
     sources.map(|it| code_of(it).replace([' ', ','], "")).collect()
 }
 
+/// Drops the copies beside a folder that has the lab's name, such as `lab3 - Copy` beside `lab3`.
+/// Returns a sentence about each.
+fn drop_copies(places: &mut Vec<Found<'_>>) -> Vec<String> {
+    let folders: Vec<&Path> = places.iter().filter_map(|it| Path::new(it.file).parent()).collect();
+    let mut remarks = Vec::new();
+    places.retain(|it| {
+        let folder = Path::new(it.folder());
+        let original = folder.with_file_name(it.lab.package());
+        let is_copy =
+            folder.parent().is_some() && folder != original && folders.contains(&&*original);
+        if is_copy {
+            remarks.push(format!(
+                "`{}/` is graded, and not `{}`.",
+                original.display(),
+                it.folder()
+            ));
+        }
+        !is_copy
+    });
+    remarks
+}
+
 /// Keeps only the latest copy of a lab, if the names of the archives say which one that is. Returns
 /// a sentence about the choice.
 fn keep_latest(places: &mut Vec<Found<'_>>) -> Option<String> {
@@ -125,8 +147,9 @@ impl AnySubmission {
             }
         }
         let labs: BTreeSet<AnyLab> = found.keys().copied().collect();
-        let code_in =
-            |it: &Found<'_>| code(it.sources(tree, &mut Vec::new()).values().map(String::as_str));
+        let code_in = |it: &Found<'_>| {
+            code(it.package(tree).sources(&mut Vec::new()).values().map(String::as_str))
+        };
         let (mut crates, mut needed, mut has_begun) =
             (Vec::new(), BTreeSet::<AnyLab>::new(), false);
         let mut remarks = Vec::new();
@@ -138,6 +161,9 @@ impl AnySubmission {
             has_begun |= !is_skeleton;
             if (is_skeleton || !selection.parts.include_any(lab)) && !needed.contains(&lab) {
                 continue;
+            }
+            if !is_skeleton {
+                remarks.extend(drop_copies(&mut places));
             }
             if !is_skeleton && places.len() > 1 {
                 remarks.extend(keep_latest(&mut places));

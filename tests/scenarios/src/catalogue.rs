@@ -11,11 +11,11 @@ pub use selection::{NotOne, Selection, Unknown, nearest};
 
 use crate::fuzz::{FuzzCase, FuzzTarget, System, Topic};
 use crate::internal::MeasureServer;
-use crate::safety::violates_safety;
 use crate::scale::Measure;
 use crate::suites::kvsrv::{self, Scripts};
 use crate::suites::{Scenario, ScenarioScript};
 use harness::kvsrv_cluster::KvsrvImpl;
+use harness::property::FailureKind;
 use harness::run::{self, Monitors, Options, Report, Testbed};
 use harness::{ENDLESS, Failure, NOT_DETERMINISTIC};
 use kvraft::rsm::Reads;
@@ -71,7 +71,7 @@ impl Case {
     /// the runs differ. The adversary's scenarios use that time for more faults, unless they fail.
     pub fn run(&self, seed: u64, options: &Options) -> Report {
         let options = self.options(options);
-        let first = (self.runner)(seed, &options);
+        let mut first = (self.runner)(seed, &options);
         let is_endless = first.outcome.as_ref().is_err_and(|why| why.property == ENDLESS);
         if !self.is_graded || is_endless {
             return first;
@@ -81,11 +81,13 @@ impl Case {
         }
         let options = Options { trace: Trace::off(), record_states: false, ..options };
         let second = (self.runner)(seed, &options);
+        first.cpu += second.cpu;
+        first.checking += second.checking;
         let is_same = |a: &Report, b: &Report| {
             (a.fingerprint, a.simulated, a.totals, &a.outcome)
                 == (b.fingerprint, b.simulated, b.totals, &b.outcome)
         };
-        let is_unsafe = |why: &Failure| violates_safety(&why.property, &why.to_string());
+        let is_unsafe = |why: &Failure| why.kind() == FailureKind::Unsafe;
         if is_same(&first, &second) || first.outcome.as_ref().is_err_and(is_unsafe) {
             return first;
         }

@@ -4,15 +4,11 @@ use super::SandboxedBuild;
 use crate::lab::AnyLab;
 use crate::rules::Allow;
 use crate::submission::AnyCrate;
+use admission::PACKAGES;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
-
-/// Packages of this workspace that a submission can depend on. Only `lab` is needed: it
-/// re-exports the others.
-pub const PACKAGES: [&str; 7] =
-    ["lab", "labgob", "labrpc", "raft", "kvraft", "shardmaster", "shardkv"];
 
 /// The source of a replacement for the package `lab`, without the reference solutions.
 const PROVIDED: &str = include_str!("provided.rs");
@@ -89,7 +85,9 @@ impl SandboxedBuild {
         let folder = if package == "lab" { "tests/lab" } else { package };
         // One build serves all labs, so it has the scenarios of all, and the solutions that any of them builds on.
         let labs = AnyLab::all().map(AnyLab::package);
-        let features: Vec<&str> = labs.chain(["store"]).filter(|_| package == "lab").collect();
+        // Submissions see the store only in lab 4B, and only with the reference master.
+        let store = (!self.withheld.contains(&"lab4a")).then_some("store");
+        let features: Vec<&str> = labs.chain(store).filter(|_| package == "lab").collect();
         let has_all_solutions = self.allowed.contains(&Allow::Reference);
         json!({ "path": self.root.join(folder), "default-features": has_all_solutions, "features": features })
     }

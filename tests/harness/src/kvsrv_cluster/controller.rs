@@ -1,7 +1,8 @@
 //! Controllers, and the checks of the configurations that they return and reach.
 
 use super::KvsrvLab;
-use crate::property::Unsafe;
+use super::handovers::Handovers;
+use crate::property::{NoProgress, Unsafe};
 use crate::{Outcome, ensure, fail};
 use kvsrv::shards::{
     Config, ConfigNum, Controller, Gid, GroupOp, GroupReply, Shard, all_shards, shard_of,
@@ -43,6 +44,23 @@ impl<C: Controller> AnyController for C {
 pub struct Configs {
     given: Vec<Config>,
     returned: LiteMap<ConfigNum, Config>,
+    pub handovers: Handovers,
+}
+
+impl Configs {
+    /// Fails if a change has ended without one of its shards. Call it only for a run that is stuck,
+    /// because an install can take effect without a reply.
+    pub fn check_shards(&self) -> Outcome {
+        let Some((num, shard)) = self.handovers.dropped() else { return Ok(()) };
+        ensure!(
+            self.returned.keys().all(|returned| *returned < num),
+            Unsafe::NoShardIsLost,
+            "the change to {num} has ended without {shard}: its old owner answers `Freeze` with \
+             `Moved`, but no group has confirmed its `Install`. Likely cause: a controller sends \
+             `Delete` before `Install` is done"
+        );
+        Ok(())
+    }
 }
 
 /// A controller.
@@ -83,8 +101,8 @@ impl ControllerHandle {
         let call = self.lab.cluster_mut().begin_other(self.id, "query".into(), true);
         let config = self.controller.query().await;
         self.lab.cluster_mut().end_other(call, &config.num.to_string());
-        let Configs { given, returned } = &mut self.lab.cluster_mut().configs;
-        let (num, property) = (config.num, "configurations");
+        let Configs { given, returned, .. } = &mut self.lab.cluster_mut().configs;
+        let (num, property) = (config.num, Unsafe::Configurations);
         ensure!(given.contains(&config), property, "no controller was given \"{config}\"");
         if let Some(newest) = newest {
             ensure!(num >= newest, property, "a query returned {num}, after one returned {newest}");
@@ -146,6 +164,8 @@ impl KvsrvLab {
 
     /// Asks each group that is up for a key of each shard, and fails unless only the owner answers. No change may be in progress.
     pub async fn check_owners(&self, config: &Config) -> Outcome {
+        let mut serving = LiteMap::<Shard, Gid>::new();
+        let mut mismatch = None;
         for gid in self.gids() {
             if !self.group(gid).into_iter().any(|server| self.is_up(server)) {
                 continue;
@@ -155,16 +175,29 @@ impl KvsrvLab {
                 shards.into_iter().zip(&ops).zip(self.call_at(gid, &ops).await)
             {
                 let (owner, num) = (config.owner(shard), config.num);
-                ensure!(
-                    if owner == gid {
-                        matches!(reply, GroupReply::Client(_))
-                    } else {
-                        reply == GroupReply::WrongGroup
-                    },
-                    Unsafe::OneOwner,
-                    "{gid} answers {op:?} with {reply:?}, and {owner} owns {shard} in {num}"
-                );
+                let serves = matches!(reply, GroupReply::Client(_));
+                let facts = || {
+                    format!(
+                        "{gid} answers {op:?} with {reply:?}, and {owner} owns {shard} in {num}"
+                    )
+                };
+                if serves && let Some(other) = serving.insert(shard, gid) {
+                    ensure!(
+                        other == gid,
+                        Unsafe::OneOwner,
+                        "{other} serves {shard}, but {}",
+                        facts()
+                    );
+                }
+                let is_right = if owner == gid { serves } else { reply == GroupReply::WrongGroup };
+                if !is_right {
+                    mismatch.get_or_insert_with(facts);
+                }
             }
+        }
+        // An unfinished change leaves a shard at one other group, or at none. That loses nothing.
+        if let Some(facts) = mismatch {
+            fail!(NoProgress::OwnerServes, "{facts}");
         }
         Ok(())
     }

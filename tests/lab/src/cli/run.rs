@@ -3,11 +3,12 @@
 use super::arguments::{Numbering, RunMode, SeedOptions, choose};
 use super::grade::Grade;
 use super::parts::PartTable;
+use super::play::Caller;
 use super::pool::{Order, Plan, Progress};
 use super::results::ResultsFile;
 use super::text::{count, seeds, stretch, thousands};
 use super::toolkit::{Console, FAILED, Jobs, Stop, WELL};
-use super::{DEFAULT_SEEDS, explain};
+use super::{DEFAULT_SEEDS, admission, explain};
 use clap::Args;
 use harness::run::Report;
 use scenarios::catalogue::{Case, Catalogue};
@@ -56,6 +57,7 @@ pub struct Arguments {
 pub fn run(
     catalogue: &Catalogue,
     arguments: &Arguments,
+    caller: Caller,
     console: &mut Console<'_>,
 ) -> Result<u8, Stop> {
     let catalogue = &arguments.numbering.apply(arguments.mode.apply(catalogue))?;
@@ -73,6 +75,7 @@ pub fn run(
     let mut grade = Grade::new(arguments.mode.graded && is_of_student);
     let mut parts = PartTable::new(arguments.numbering.year);
     let mut first_failure = None;
+    let mut skips = String::new();
     let progress = Progress::new(plan.runs(), console.progress);
     let finished = |case: &Case, runs: Vec<Report>| {
         scenarios += 1;
@@ -87,16 +90,26 @@ pub fn run(
         parts.add(&case.scenario, sum.runs, sum.failed);
         if let Some(run) = runs.iter().find(|run| run.outcome.is_err()) {
             first_failure.get_or_insert((case.name(), run.seed));
+            // The description of the failure repeats this run.
+            total.add_cost(run);
         }
         grade.add(case, &runs);
+        skips += &explain::skips(case, &runs);
         writeln!(console.out, "{}", table_row(name_width, case, &sum))?;
         failures.extend(explain::failures(catalogue, case, &runs));
         Ok(console.out.flush()?)
     };
     plan.run(arguments.fail_fast, &progress, finished)?;
     drop(progress);
+    let mut objection = String::new();
+    if total.failed == 0 && !arguments.mode.graded && is_of_student {
+        objection = find_objection(catalogue, &plan, &mut total)?;
+    }
     let elapsed = start.elapsed();
 
+    if !skips.is_empty() {
+        write!(console.out, "\n{skips}")?;
+    }
     for failure in &failures {
         write!(console.out, "\n{failure}")?;
     }
@@ -121,16 +134,19 @@ pub fn run(
         let skipped = count((plan.runs() - total.runs) as usize, "run");
         writeln!(console.out, "{skipped} skipped after the endless loop")?;
     }
+    if arguments.mode.graded && caller == Caller::Main {
+        console.out.flush()?;
+        grade.broken_rules = admission::broken_rules(console);
+    }
+    let is_well = total.failed == 0 && grade.broken_rules.is_empty();
     if arguments.mode.graded && total.runs == plan.runs() {
         write!(console.out, "{grade}")?;
     }
-    if total.failed == 0 && !arguments.mode.graded && is_of_student {
-        print_objection(catalogue, &plan, console)?;
-    }
-    if arguments.seeds.is_default() && total.failed == 0 {
+    write!(console.out, "{objection}")?;
+    if arguments.seeds.is_default() && is_well {
         print_hint(catalogue, arguments, console)?;
     }
-    Ok(if total.failed == 0 { WELL } else { FAILED })
+    Ok(if is_well { WELL } else { FAILED })
 }
 
 fn print_head(plan: &Plan<'_>, name_width: usize, console: &mut Console<'_>) -> Result<(), Stop> {
@@ -161,26 +177,31 @@ fn print_hint(
     Ok(())
 }
 
-/// Runs the first seed of each scenario as the grader does, and prints the first failure.
-fn print_objection(
+/// Runs the first seed of each scenario as the grader does, and describes the first failure, if
+/// there is one. Adds the time of these runs to `total`.
+fn find_objection(
     catalogue: &Catalogue,
     passed: &Plan<'_>,
-    console: &mut Console<'_>,
-) -> Result<(), Stop> {
+    total: &mut Sum,
+) -> Result<String, Stop> {
     let graded = catalogue.clone().graded();
     let cases: Vec<&Case> = passed.cases.iter().filter_map(|it| graded.find(it.name())).collect();
     let seeds = passed.seeds.start..passed.seeds.start + 1;
     let plan = Plan { cases: &cases, seeds, ..*passed };
+    let mut objection = String::new();
     plan.run(true, &Progress::new(0, false), |case, runs| {
+        for run in &runs {
+            total.add_cost(run);
+        }
         let [Report { seed, outcome: Err(why), .. }] = &runs[..] else { return Ok(()) };
         let (name, part, program) = (case.name(), case.scenario.part, catalogue.program());
-        writeln!(
-            console.out,
+        objection = format!(
             "\nThe grader checks more, and this would fail:\n  {name} with seed {seed}: {why}\n\
-             To make the same checks: {program} run {part} --graded",
-        )?;
+             To make the same checks: {program} run {part} --graded\n"
+        );
         Ok(())
-    })
+    })?;
+    Ok(objection)
 }
 
 fn table_head(name_width: usize) -> String {
@@ -193,6 +214,9 @@ fn table_head(name_width: usize) -> String {
 fn table_row(name_width: usize, case: &Case, sum: &Sum) -> String {
     let runs = sum.runs.max(1);
     let result = match sum.failed {
+        0 if sum.skipped > 0 => {
+            format!("skipped {} of {}", thousands(sum.skipped), thousands(sum.runs))
+        }
         0 => "passed".to_string(),
         failed => format!("FAILED {} of {}", thousands(failed), thousands(sum.runs)),
     };
@@ -215,6 +239,7 @@ fn table_row(name_width: usize, case: &Case, sum: &Sum) -> String {
 struct Sum {
     runs: u64,
     failed: u64,
+    skipped: u64,
     simulated: Duration,
     cpu: Duration,
     checking: Duration,
@@ -229,9 +254,9 @@ impl Sum {
     fn add(&mut self, run: &Report) {
         self.runs += 1;
         self.failed += u64::from(run.outcome.is_err());
+        self.skipped += u64::from(run.skipped().is_some());
         self.simulated += run.simulated;
-        self.cpu += run.cpu;
-        self.checking += run.checking;
+        self.add_cost(run);
         self.rpcs += run.totals.rpcs;
         self.bytes += run.totals.bytes;
         self.commands += run.commands;
@@ -239,13 +264,27 @@ impl Sum {
         self.steps += run.totals.steps;
     }
 
+    fn add_cost(&mut self, run: &Report) {
+        self.cpu += run.cpu;
+        self.checking += run.checking;
+    }
+
     /// Describes how many runs were made, and how many failed.
     fn summary(&self, scenarios: usize, failing: usize) -> String {
         let result = match self.failed {
+            0 if self.skipped > 0 => "none failed".to_string(),
             0 => "all passed".to_string(),
             failed => format!("{} FAILED in {}", thousands(failed), count(failing, "scenario")),
         };
-        format!("{}, {}: {result}", count(scenarios, "scenario"), count(self.runs as usize, "run"))
+        let skipped = match self.skipped {
+            0 => String::new(),
+            skipped => format!(", {} skipped", thousands(skipped)),
+        };
+        format!(
+            "{}, {}: {result}{skipped}",
+            count(scenarios, "scenario"),
+            count(self.runs as usize, "run")
+        )
     }
 
     fn figures(&self, seeds: u64, elapsed: Duration) -> String {

@@ -41,10 +41,10 @@ impl Source {
         match self {
             Self::Log => {
                 "the server doesn't skip every request up to its client's latest number, only \
-                 leaders update sessions, or something has set a session back"
+                 leaders remember these numbers, or something has lowered a number"
             }
-            Self::Restart => "the server doesn't restore all sessions when it restarts",
-            Self::Install => "the leader's snapshot doesn't replace all of the server's sessions",
+            Self::Restart => "the server doesn't restore each clerk's last number at boot",
+            Self::Install => "the leader's snapshot doesn't replace each clerk's last number",
         }
     }
 }
@@ -63,9 +63,14 @@ impl<C: Testbed> Target<C> {
         let Some(id) = leader_of(lab, servers) else {
             fail!(NoProgress::OneLeader, "none of {servers:?} became leader within five seconds");
         };
+        Ok(Self::new(lab, id, servers))
+    }
+
+    /// Chooses the server `id` of these servers.
+    pub fn new(lab: &Script<C>, id: NodeId, servers: &[NodeId]) -> Self {
         let mut others = servers.to_vec();
         others.retain(|other| *other != id);
-        Ok(Self { lab: lab.clone(), id, others })
+        Self { lab: lab.clone(), id, others }
     }
 
     /// Chooses a follower of these servers.
