@@ -55,9 +55,9 @@ impl Configs {
         ensure!(
             self.returned.keys().all(|returned| *returned < num),
             Unsafe::NoShardIsLost,
-            "the change to {num} has ended without {shard}: its old owner answers `Freeze` with \
-             `Moved`, but no group has confirmed its `Install`. Likely cause: a controller sends \
-             `Delete` before `Install` is done"
+            "the change to {num} has ended without {shard}: its old owner has dropped it, but no \
+             group has confirmed its `Install`. Likely cause: a controller sends `Delete` before \
+             `Install` is done, or a group obeys an old `Delete`"
         );
         Ok(())
     }

@@ -8,6 +8,7 @@ use litemap::LiteMap;
 pub enum Request {
     Freeze(ConfigNum, Shard),
     Install(ConfigNum, Shard),
+    Delete(ConfigNum, Shard),
 }
 
 impl Request {
@@ -15,7 +16,8 @@ impl Request {
         match *op {
             GroupOp::Freeze { shard, num } => Some(Self::Freeze(num, shard)),
             GroupOp::Install { shard, num, .. } => Some(Self::Install(num, shard)),
-            GroupOp::Client(_) | GroupOp::Delete { .. } => None,
+            GroupOp::Delete { shard, num } => Some(Self::Delete(num, shard)),
+            GroupOp::Client(_) => None,
         }
     }
 }
@@ -34,10 +36,13 @@ pub struct Handovers(LiteMap<(ConfigNum, Shard), Stage>);
 
 impl Handovers {
     pub fn record(&mut self, request: Request, reply: &GroupReply) {
-        let (Request::Freeze(num, shard) | Request::Install(num, shard)) = request;
+        let (Request::Freeze(num, shard)
+        | Request::Install(num, shard)
+        | Request::Delete(num, shard)) = request;
         let stage = match (request, reply, self.0.get(&(num, shard))) {
             (Request::Freeze(..), GroupReply::Frozen(_), None) => Stage::Frozen,
-            (Request::Freeze(..), GroupReply::Moved, Some(Stage::Frozen)) => Stage::Dropped,
+            (Request::Freeze(..), GroupReply::Moved, Some(Stage::Frozen))
+            | (Request::Delete(..), GroupReply::Done, None | Some(Stage::Frozen)) => Stage::Dropped,
             (Request::Install(..), GroupReply::Done, _) => Stage::Installed,
             _ => return,
         };

@@ -102,8 +102,8 @@ pub fn replay(
     }
     let files = Files::create(arguments)?;
     let to_stdout = files.are_none();
-    let options =
-        Options { trace: Trace::all(), record_states: files.page.is_some(), ..Options::default() };
+    let record_states = files.page.is_some() || arguments.timeline.is_some();
+    let options = Options { trace: Trace::all(), record_states, ..Options::default() };
     let report = run.run(&options, Duration::from_secs(arguments.step_timeout));
     let shown = selected(&report.trace, arguments);
     for number in &arguments.node {
@@ -210,7 +210,10 @@ fn target(catalogue: &Catalogue, arguments: &Arguments) -> Result<(TimedRun, Str
 /// Draws the clients' history if it is not linearizable.
 fn draw_history(path: &Path, report: &Report, console: &mut Console<'_>) -> Result<(), Stop> {
     let reason = match check_kv(&report.history, DEFAULT_LIMIT).verdict {
-        Verdict::NotLinearizable(violation) => {
+        Verdict::NotLinearizable(mut violation) => {
+            if let Some(states) = &report.states {
+                violation.name_clients(|operation| states.calls[operation].node.to_string());
+            }
             fs::write(path, html(&Kv, &report.history, &violation))
                 .map_err(|error| cannot_write(path, &error))?;
             writeln!(console.out, "  timeline in {}", path.display())?;

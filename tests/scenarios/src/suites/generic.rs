@@ -90,7 +90,8 @@ async fn client(
             ensure!(
                 load.random_keys || got == value,
                 Unsafe::Get,
-                "client {number} read {got:?} instead of {value:?}, which it had written"
+                "client {} read {got:?} instead of {value:?}, which it had written",
+                client.id
             );
         }
     }

@@ -130,7 +130,7 @@ impl VersionsLab for Endless {
 #[test]
 fn a_stuck_clerk_is_named_before_its_lock() {
     let facts = run::<Endless>("one_client_lock", Trace::off()).outcome.unwrap_err().facts;
-    assert!(facts.contains("the clerk of n1 has waited since 0."), "{facts}");
+    assert!(facts.contains("client n1 has waited since 0."), "{facts}");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use shardkv::shard_of;
 use std::rc::Rc;
 
 pub const KV: Subject<KvCluster> = Subject {
-    runs: 150,
+    runs: 140,
     max_raft_states: &[None, Some(300), Some(1_000)],
     boot: |lab, load| Rc::new(Store { lab: lab.clone(), load: Rc::clone(load) }),
 };

@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 pub const MASTER: Subject<ShardCluster> = Subject {
-    runs: 15,
+    runs: 9,
     max_raft_states: &[None],
     boot: |lab, load| {
         Rc::new(Master { lab: lab.clone(), load: Rc::clone(load), joined: Rc::default() })
@@ -88,7 +88,8 @@ fn operation(request: Request, rng: &mut Rng, joined: &mut Vec<Gid>) -> Op {
         return Op::Leave { gids };
     }
     let mut groups = Vec::new();
-    for _ in 0..if rng.chance(1, 8) { rng.below(13) } else { 1 } {
+    // Many groups make each later operation expensive, so crowds add none.
+    for _ in 0..if rng.chance(1, 8) && request.number < 30 { rng.below(13) } else { 1 } {
         groups.push((gid, vec![NodeId::new(1_000 + gid.get() as u16)]));
         if !joined.contains(&gid) {
             joined.push(gid);

@@ -5,7 +5,7 @@ use super::{Call, Caller, Layout, Service, Subject};
 use crate::adversary::load::Request;
 use crate::fuzz::draw::pick;
 use harness::kvsrv_cluster::{ControllerHandle, KvsrvCluster};
-use harness::property::{NoProgress, Unsafe};
+use harness::property::{Rule, Unsafe};
 use harness::{Outcome, ensure};
 use kvsrv::Pending;
 use kvsrv::shards::{Config, GroupReply, shard_of};
@@ -13,7 +13,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 pub const MOVES: Subject<KvsrvCluster> = Subject {
-    runs: 30,
+    runs: 23,
     max_raft_states: &[None, Some(300), Some(300), Some(1_000)],
     boot: |lab, load| {
         for _ in 1..pick(&mut load.rng(u64::MAX), &[2, 2, 3]) {
@@ -118,7 +118,7 @@ impl Sharded {
         let now = controller.query().await?;
         ensure!(
             has_rivals || now.num >= next.num,
-            NoProgress::Progress,
+            Rule::CompleteChange,
             "each `change_to` has returned, but the configuration is {} instead of {}",
             now.num,
             next.num

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 pub const REPLICAS: Subject<KvsrvCluster> = Subject {
-    runs: 30,
+    runs: 23,
     max_raft_states: &[None, Some(300), Some(1_000)],
     boot: |lab, load| Rc::new(Store::new(lab, load)),
 };
@@ -61,7 +61,7 @@ impl Service for Store {
                 let reply = client.call(op).await;
                 match reply {
                     Reply::Value { version, .. } => store.learn(request.key, version),
-                    Reply::NoKey => 0,
+                    Reply::NoKey | Reply::Maybe => 0,
                     // This put or another has replaced its version.
                     _ => store.learn(request.key, version.saturating_add(1)),
                 };

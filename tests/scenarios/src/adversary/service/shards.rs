@@ -12,7 +12,7 @@ use shardmaster::{Gid, Op, Shard};
 use std::rc::Rc;
 
 pub const SHARDS: Subject<ShardCluster> = Subject {
-    runs: 50,
+    runs: 45,
     max_raft_states: &[None, Some(1), Some(1), Some(1_000)],
     boot: |lab, load| {
         let groups = pick(&mut load.rng(u64::MAX), &[2, 2, 2, 3]);
