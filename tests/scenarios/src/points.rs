@@ -2,7 +2,7 @@
 //! `scenarios!` lists of [`suites`](crate::suites).
 //!
 //! Each of labs 2, 3 and 4 has 100 points: 25 for our scenarios (`2x`, `3x` and `4x`), in lab 4
-//! five more for `4ax`, and the rest for those of the Go suites.
+//! six more for `4ax`, and the rest for those of the Go suites.
 //! Our scenarios find errors that the Go suites miss. They have few points,
 //! so that a solution which passes only the Go suites still gets most of the points. Each of the four labs
 //! in [`kvsrv`] has 100 points too. Scenarios without points aren't graded, for example those of this workspace's server.

@@ -284,7 +284,13 @@ impl<C: Testbed> Executor<C> {
             LinkState::Cut => "are lost",
             LinkState::Holding => "are held back",
         };
-        self.tell(format!("new messages {} {what}", links.text()));
+        let mut text = format!("new messages {} {what}", links.text());
+        for &node in links.from.iter().chain(&links.to) {
+            if state != LinkState::Open && self.leads(node) {
+                text = format!("{text}; {node} leads");
+            }
+        }
+        self.tell(text);
         self.lab.world(|world| {
             for (from, to) in links.pairs() {
                 self.late.append(&mut world.take_held(from, to));

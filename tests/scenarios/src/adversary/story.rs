@@ -74,7 +74,7 @@ impl Story {
         // A history is checked at the end, long after the wrong reply.
         let is_wrong_reply = failure.kind() == FailureKind::Unsafe;
         for (position, line) in self.lines.borrow().iter().enumerate() {
-            if is_wrong_reply && line.event > failure.event {
+            if is_wrong_reply && line.at.as_nanos() > failure.nanos {
                 break;
             }
             // A failure abbreviates the padding of values.
