@@ -2,7 +2,7 @@
 //! one, a student's, or a broken one.
 
 use crate::members::{Change, ChangeError, Members};
-use crate::types::{Config, Index, LogId, NotLeader, ReadId, Status, Term};
+use crate::types::{Config, Freedom, Index, LogId, NotLeader, ReadId, Status, Term};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister, Wire};
 use std::ops::Range;
@@ -24,8 +24,9 @@ use std::ops::Range;
 /// | [`view`](Self::view) | shows vote and log to the tests | | for a grade |
 ///
 /// **You can skip all other methods.** They come after these nine, and their defaults are correct.
-/// Those marked *optional* make a service faster. Those marked *for real servers* add what the
-/// program `kvraft` needs: large snapshots, rolling upgrades and membership changes.
+/// Those marked *optional* make a service faster, or adapt the tests. Those marked *for real
+/// servers* add what the program `kvraft` needs: large snapshots, rolling upgrades and membership
+/// changes.
 ///
 /// # Who calls what
 ///
@@ -171,6 +172,13 @@ pub trait Consensus: Sized + Clone {
     /// [`Process::on_lost`](labrpc::Process::on_lost).
     fn on_lost(&mut self, cx: &mut Context<'_, Self::Message>, peer: NodeId) {
         let _ = (cx, peer);
+    }
+
+    /// *Optional.* Returns the ways in which this Raft differs from that of lab 2; by default,
+    /// none. Scenarios adapt to them, or say that they don't apply. Grading ignores them. A wrapper
+    /// must pass this on. Added in version 0.7.0.
+    fn freedoms() -> &'static [Freedom] {
+        &[]
     }
 
     // ---- for real servers: large states, upgrades, latency and memory ------------------------

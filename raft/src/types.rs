@@ -270,3 +270,19 @@ impl Default for Config {
         }
     }
 }
+
+/// A safe way to differ from the Raft of lab 2, which an implementation can
+/// [declare](crate::Consensus::freedoms). Added in version 0.7.0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Freedom {
+    /// A new leader appends an entry of its own (section 8).
+    /// [`next_applied`](crate::Consensus::next_applied) must return it as an empty command.
+    NoOp,
+    /// A server asks for pre-votes even if [`Config::pre_vote`] is false (the dissertation, 9.6).
+    PreVote,
+    /// A server may drop a request of an earlier term without a reply, as the network may.
+    DropsStaleRequests,
+    /// A candidate doesn't repeat a lost vote request, but waits for its next election.
+    RequestsVotesOnce,
+}

@@ -120,6 +120,10 @@ impl<R: Consensus> Hurried<R> {
 impl<R: Consensus> Consensus for Hurried<R> {
     type Message = R::Message;
 
+    fn freedoms() -> &'static [raft::Freedom] {
+        R::freedoms()
+    }
+
     fn boot(cx: &mut Context<'_, R::Message>, peers: &[NodeId], config: Config) -> Self {
         let (controls, jump) = (CONTROLS.with_borrow(Rc::clone), config.election_timeout.end);
         controls.ahead.borrow_mut().insert(cx.me, Duration::ZERO);

@@ -42,6 +42,10 @@ impl<R: Consensus> Consensus for RecordingRaft<R> {
     type Message = R::Message;
     const SHOWS_SNAPSHOTS: bool = R::SHOWS_SNAPSHOTS;
 
+    fn freedoms() -> &'static [raft::Freedom] {
+        R::freedoms()
+    }
+
     fn may_have_entries(message: &R::Message) -> bool {
         R::may_have_entries(message)
     }

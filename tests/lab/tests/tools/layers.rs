@@ -34,7 +34,7 @@ const MAX_MEMBERS: &[(&str, &str, usize)] = &[
     ("kvraft/rsm/src/service.rs", "pub trait Service:", 29),
     ("kvraft/rsm/src/server.rs", "pub struct Server<", 26),
     ("kvraft/redis/src/connection.rs", "pub struct Connection ", 24),
-    ("raft/src/consensus.rs", "pub trait Consensus", 33),
+    ("raft/src/consensus.rs", "pub trait Consensus", 34),
     // The traits between a socket and the gateway.
     ("labrpc/runtime/src/clients/frontend.rs", "pub trait Frontend", 21),
     ("labrpc/runtime/src/clients/extension.rs", "pub trait AdmissionControl", 9),
