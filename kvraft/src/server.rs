@@ -199,6 +199,8 @@ impl<R: Consensus<Message = raft::Message>> Server<R> {
     fn apply(&mut self, cx: &mut Context<'_, Message>) {
         while let Some(applied) = self.raft.next_applied(&*cx.disk) {
             match applied {
+                // Some Rafts append a no-op themselves.
+                Applied::Command { id, command: [] } => self.last_applied = id.index,
                 Applied::Command { id, command } => {
                     self.last_applied = id.index;
                     match labgob::decode(command).expect("`propose` has encoded a command") {

@@ -108,7 +108,8 @@ impl EntryReader {
     #[inline]
     pub fn read<O: DeserializeOwned>(&mut self, entry: &[u8]) -> (u16, Option<Decoded<O>>) {
         let (level, command) = Mark::ENTRY.split(entry);
-        let command = labgob::decode(command);
+        // An empty entry is the no-op of a Raft with `Freedom::NoOp`.
+        let command = if entry.is_empty() { Ok(Command::NoOp) } else { labgob::decode(command) };
         self.entry_bytes += entry.len();
         if let Ok(Command::Piece(piece)) = &command {
             return (level, self.add(piece).map(|it| (it, mem::take(&mut self.entry_bytes))));

@@ -3,7 +3,7 @@
 use crate::{StateMachine, Submitted, Ticket, WrongLeader};
 use kvraft::rsm::Config;
 use labrpc::{Context, Instant, NodeId, Process};
-use raft::{Applied, Consensus, Index, LogId};
+use raft::{Applied, Consensus, Freedom, Index, LogId};
 use std::collections::{BTreeMap, VecDeque};
 
 /// One server of the state machine `M`, over the Raft `R`.
@@ -22,6 +22,9 @@ impl<M: StateMachine, R: Consensus> Rsm<M, R> {
         let mut last_command = None;
         while let Some(applied) = self.raft.next_applied(&*cx.disk) {
             match applied {
+                Applied::Command { id, command: [] } if R::freedoms().contains(&Freedom::NoOp) => {
+                    last_command = Some(id.index);
+                }
                 Applied::Command { id, command } => {
                     let op = labgob::decode(command).expect("the log has only operations");
                     let reply = self.machine.apply(op);
