@@ -15,13 +15,12 @@ pub use server::{Applier, Server};
 
 use crate::Failure;
 use crate::node::{AnyMessage, Cx, Node};
-use crate::run::{Options, Testbed};
+use crate::run::{Monitors, Options, Testbed};
 use crate::scenario::Scenario;
 use crate::simulation::{ClusterMonitor, Limits, Simulation};
-use designs::ForbiddenDesigns;
+use designs::Design;
 use labrpc::{Codec, Network, NodeId, Totals, Trace, World};
-use raft::{Config, Consensus};
-use std::cell::Cell;
+use raft::{Config, Consensus, Freedom};
 use std::fmt::Debug;
 use std::rc::Rc;
 use std::time::Duration;
@@ -82,6 +81,7 @@ impl Setup {
 pub struct RaftImpl {
     codec: Codec<AnyMessage>,
     boot: fn(&mut Cx<'_>, &[NodeId], &Setup) -> Node,
+    freedoms: fn() -> &'static [Freedom],
 }
 
 impl RaftImpl {
@@ -89,6 +89,7 @@ impl RaftImpl {
     pub fn of<R: Consensus + 'static>() -> Self {
         Self {
             codec: AnyMessage::codec::<R::Message>(),
+            freedoms: R::freedoms,
             boot: |cx, ids, setup| {
                 let (config, applier) = (setup.config.clone(), setup.applier.clone());
                 Node::raft(cx, |cx| Server::<R>::boot(cx, ids, config, applier))
@@ -101,6 +102,7 @@ impl RaftImpl {
     pub fn with_debug_text<R: Consensus + Debug + 'static>() -> Self {
         Self {
             codec: AnyMessage::codec::<R::Message>(),
+            freedoms: R::freedoms,
             boot: |cx, ids, setup| {
                 let (config, applier) = (setup.config.clone(), setup.applier.clone());
                 Node::raft(cx, |cx| Server::<R>::boot(cx, ids, config, applier).with_debug_text())
@@ -113,8 +115,7 @@ impl RaftImpl {
 pub struct RaftCluster {
     simulation: Simulation,
     connected: Vec<bool>,
-    /// A design of the Raft under test that the lab doesn't allow, if one has been noticed.
-    forbidden_design: Rc<Cell<Option<&'static str>>>,
+    design: Rc<Design>,
     #[cfg(feature = "lab2")]
     listener: Option<Rc<dyn manual::Listener>>,
 }
@@ -124,15 +125,14 @@ impl RaftCluster {
     pub fn new(raft: RaftImpl, setup: Setup, seed: u64, trace: Trace) -> Self {
         let network = setup.network.clone();
         let mut simulation = Simulation::new(seed, network, raft.codec, trace, setup.limits);
-        let forbidden_design = Rc::default();
-        let designs = ForbiddenDesigns::new(setup.config.pre_vote, Rc::clone(&forbidden_design));
-        simulation.add_observer(Box::new(designs));
+        let design = Rc::new(Design::new((raft.freedoms)(), setup.servers, setup.config.pre_vote));
+        simulation.add_observer(Box::new(Rc::clone(&design)));
         let monitor = simulation.next_cluster(setup.servers, setup.monitors);
         let ids = simulation.boot(monitor, Box::new(move |cx, ids| (raft.boot)(cx, ids, &setup)));
         Self {
             simulation,
             connected: vec![true; ids.len()],
-            forbidden_design,
+            design,
             #[cfg(feature = "lab2")]
             listener: None,
         }
@@ -183,7 +183,10 @@ impl RaftCluster {
 impl Testbed for RaftCluster {
     type Implementation = RaftImpl;
 
-    fn of_scenario(raft: RaftImpl, scenario: &Scenario, seed: u64, options: &Options) -> Self {
+    fn of_scenario(mut raft: RaftImpl, scenario: &Scenario, seed: u64, options: &Options) -> Self {
+        if options.monitors == Monitors::Graded {
+            raft.freedoms = || &[];
+        }
         let setup = Setup { monitors: options.monitors.are_on(), ..Setup::of(scenario) };
         Self::new(raft, setup, seed, options.trace.clone())
     }
@@ -204,10 +207,7 @@ impl Testbed for RaftCluster {
             failure.facts += ": ";
             failure.facts += &self.simulation.describe_servers(&servers);
         }
-        if let Some(design) = self.forbidden_design.get() {
-            failure.facts += ". Likely cause: ";
-            failure.facts += design;
-        }
+        self.design.add_causes(&mut failure.facts);
     }
 
     fn config(scenario: &Scenario, options: &Options) -> serde_json::Value {

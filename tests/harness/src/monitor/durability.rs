@@ -6,6 +6,7 @@
 //! the step itself, so only a random sample of steps is checked, unless a scenario asks for all of
 //! them.
 
+use crate::property::Unsafe;
 use crate::{Outcome, ensure};
 use labrpc::{NodeId, Rng};
 use raft::{Index, LogId, Term};
@@ -54,7 +55,7 @@ pub struct Durability {
 
 impl Durability {
     /// The name of the property.
-    pub const PROPERTY: &str = "persist before sending";
+    pub const PROPERTY: &str = Unsafe::PersistBeforeSending.name();
 
     /// Creates the check for these steps.
     pub fn new(steps: CheckedSteps) -> Self {
@@ -76,7 +77,7 @@ impl Durability {
     pub fn compare(node: NodeId, live: &PersistentState, rebooted: &PersistentState) -> Outcome {
         ensure!(
             live == rebooted,
-            Self::PROPERTY,
+            Unsafe::PersistBeforeSending,
             "{node} sent a message before it saved its state. A crash now would change {}",
             live.differences(rebooted)
         );

@@ -6,8 +6,9 @@
 //! restart.
 
 use super::{Monitor, Step};
-use crate::property::Unsafe;
+use crate::property::{Rule, Unsafe};
 use crate::{Outcome, ensure};
+use raft::Index;
 
 #[derive(Clone, Copy, Default)]
 struct Last {
@@ -17,17 +18,26 @@ struct Last {
 
 pub struct InOrder {
     last: Vec<Last>,
+    /// The indexes of the entries that leaders have appended in the step of their election.
+    no_ops: Vec<u64>,
 }
 
 impl InOrder {
     pub fn new(servers: usize) -> Self {
-        Self { last: vec![Last::default(); servers] }
+        Self { last: vec![Last::default(); servers], no_ops: Vec::new() }
     }
 }
 
 impl Monitor for InOrder {
     fn after(&mut self, step: &Step<'_>) -> Outcome {
         let node = step.node;
+        if step.became_leader() && step.status.last.term == step.status.term {
+            self.no_ops.push(step.status.last.index.get());
+        }
+        let is_no_op = |index| {
+            let entry = step.view.and_then(|view| view.entry(step.disk, Index::new(index)));
+            entry.is_some_and(|(_, command)| command.is_empty()) || self.no_ops.contains(&index)
+        };
         let last = &mut self.last[step.server];
         if last.life != step.life {
             *last = Last { life: step.life, index: 0 };
@@ -46,6 +56,13 @@ impl Monitor for InOrder {
                     previous()
                 );
             } else {
+                let mut skipped = last.index + 1..index;
+                ensure!(
+                    skipped.is_empty() || !skipped.all(is_no_op),
+                    Rule::NoEntriesOfItsOwn,
+                    "{node} skipped entry {}, a no-op. `next_applied` must return every entry",
+                    last.index + 1
+                );
                 ensure!(
                     index == last.index + 1,
                     Unsafe::InOrderApply,

@@ -6,5 +6,6 @@ properties! {
     /// [`Report::skipped`](crate::run::Report::skipped) has the reason.
     Skipped {
         NotReached = "situation not reached",
+        PreVote = "doesn't apply with Freedom::PreVote",
     }
 }

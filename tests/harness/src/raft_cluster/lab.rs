@@ -8,7 +8,7 @@ use crate::script::{Script, ServerId};
 use crate::{Failure, Outcome, ensure, fail};
 use labrpc::{CrashPoint, Trace};
 use litemap::LiteMap;
-use raft::{LogId, Status, Term};
+use raft::{Freedom, LogId, Status, Term};
 use std::time::Duration;
 
 /// What [`RaftLab::one`] does if a command is not applied within two seconds.
@@ -37,6 +37,24 @@ impl RaftLab {
     /// Returns a random command.
     pub fn random_command(&self) -> Vec<u8> {
         self.below(1 << 31).to_string().into_bytes()
+    }
+
+    /// Returns whether the Raft declares a freedom, and the run isn't graded. Added in version
+    /// 0.7.0.
+    pub fn allows(&self, freedom: Freedom) -> bool {
+        self.cluster().design.allows(freedom)
+    }
+
+    /// Returns whether a server has used a freedom so far, allowed or not. Notices only
+    /// [`Freedom::NoOp`] and [`Freedom::PreVote`]. Added in version 0.7.0.
+    pub fn has_used(&self, freedom: Freedom) -> bool {
+        self.cluster().design.has_used(freedom)
+    }
+
+    /// Returns whether a freedom is both [allowed](Self::allows) and [used](Self::has_used). Added
+    /// in version 0.7.0.
+    pub fn adapts_to(&self, freedom: Freedom) -> bool {
+        self.allows(freedom) && self.has_used(freedom)
     }
 
     // ---- servers and links -------------------------------------------------------------------
@@ -156,6 +174,9 @@ impl RaftLab {
     /// Proposes a command to a server, connected or not: the labs' `Start`. Returns `None` if the
     /// server is down or not the leader.
     pub fn start(&self, server: usize, command: &[u8]) -> Option<LogId> {
+        if let Some(Status { is_leader: true, term, .. }) = self.status(server) {
+            self.cluster().design.before_proposal(server, term);
+        }
         let propose = |node: &mut Node, cx: &mut Cx<'_>| match node {
             Node::Raft(raft) => raft.propose(cx, command).ok(),
             _ => unreachable!("all nodes are servers"),

@@ -7,6 +7,7 @@
 
 mod actions;
 mod crashes;
+mod elections;
 mod receipt;
 mod state;
 mod steps;
@@ -136,7 +137,7 @@ impl ManualCluster {
         self.lab.world(|world| world.deliver_held(&sent.message));
         self.lab.simulation().outcome()?;
         if let (Some(before), Some(after)) = (before, Receiver::of(&self.lab, sent.to())) {
-            receipt::check(sent, &before, &after)?;
+            receipt::check(&self.lab, sent, &before, &after)?;
         }
         self.end_action(sent.to(), Some(sent.sender.term))
     }
@@ -394,79 +395,5 @@ impl ManualCluster {
             }
         }
         fail!(NoProgress::Agreement, "a majority has entry {last}, but n{leader} doesn't commit it")
-    }
-
-    // ---- elections ---------------------------------------------------------------------------
-
-    /// Lets a server's clock run until it starts an election. Does nothing if the server leads.
-    pub fn campaign(&mut self, server: usize) -> Outcome {
-        self.begin(Action::Campaign(server));
-        let term = self.status(server).term;
-        let campaigns = |cluster: &Self| {
-            let status = cluster.status(server);
-            status.term > term || status.is_leader
-        };
-        self.run_clock(server, "start an election", &campaigns)
-    }
-
-    /// Lets a server campaign until it leads, or its term is after `term`.
-    fn campaign_past(&mut self, server: usize, term: Term) -> Outcome {
-        while !self.status(server).is_leader && self.status(server).term <= term {
-            self.campaign(server)?;
-        }
-        Ok(())
-    }
-
-    /// Makes a leader step down, because `witness` answers its heartbeat with a later term.
-    fn depose(&mut self, leader: usize, witness: usize) -> Outcome {
-        self.skip_backlog(leader, witness);
-        for _ in 0..10 {
-            let status = self.status(leader);
-            if !status.is_leader {
-                return Ok(());
-            }
-            self.campaign_past(witness, status.term)?;
-            self.round_trip(leader, witness)?;
-        }
-        fail!(
-            NoProgress::OldLeaderStepsDown,
-            "n{leader} still leads, although n{witness} has a later term. A server must answer a \
-             request of an earlier term, and the leader must adopt the term of that reply"
-        )
-    }
-
-    /// Lets a server campaign in a new term, and ask voters that are a majority with it. Returns
-    /// whether it has won. Fails if it loses although its log is up-to-date.
-    pub fn try_elect(&mut self, candidate: usize, voters: &[usize]) -> Outcome<bool> {
-        let _open = self.begin(Action::Elect(candidate, voters.to_vec()));
-        self.depose(candidate, voters[0])?;
-        let last = self.status(candidate).last;
-        let is_up_to_date = voters.iter().all(|&voter| self.status(voter).last <= last);
-        for _ in 0..5 {
-            self.campaign(candidate)?;
-            for &voter in voters {
-                self.campaign_past(candidate, self.status(voter).term)?;
-            }
-            for &voter in voters {
-                self.skip_backlog(candidate, voter);
-                self.deliver_new(candidate, voter)?;
-                self.deliver_new(voter, candidate)?;
-            }
-            let status = self.status(candidate);
-            if status.is_leader || !is_up_to_date {
-                return Ok(status.is_leader);
-            }
-            // A server may ignore vote requests while it believes in a leader (section 6).
-            for &voter in voters {
-                if self.status(voter).term < status.term {
-                    self.depose(voter, candidate)?;
-                    self.campaign(voter)?;
-                }
-            }
-        }
-        fail!(
-            NoProgress::Election,
-            "the log of n{candidate} is up-to-date, but {voters:?} don't elect it"
-        )
     }
 }

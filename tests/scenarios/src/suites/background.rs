@@ -174,6 +174,17 @@ pub(super) async fn agree_on(lab: &RaftLab, commands: u64, servers: usize) -> Ou
     Ok(())
 }
 
+/// Returns the highest index that a server has applied, or has in its log.
+pub(super) fn last_index(lab: &RaftLab) -> u64 {
+    let mut last = lab.cluster().highest_applied();
+    for server in 0..lab.servers() {
+        if let Some(status) = lab.status(server) {
+            last = last.max(status.last.index.get());
+        }
+    }
+    last
+}
+
 /// Restarts the servers that are down, and connects all servers.
 pub(super) fn revive_all(lab: &RaftLab) {
     for server in 0..lab.servers() {

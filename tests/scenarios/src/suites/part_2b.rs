@@ -1,10 +1,11 @@
 //! Lab 2B: log replication.
 
-use super::background::{agree_on, connect, disconnect};
+use super::background::{agree_on, connect, disconnect, last_index};
 use super::scenarios;
 use harness::property::{NoProgress, Rule, TooSlow};
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
 use harness::{Outcome, ensure, fail};
+use raft::Freedom;
 
 scenarios! { "2b" names_2b, RaftCluster;
     basic_agree_2b: 3 reliable plain, 3 results
@@ -39,11 +40,20 @@ scenarios! { "2b" names_2b, RaftCluster;
         "an election, twelve commands and an idle second each need few RPCs";
 }
 
+/// Fails unless a command has the expected index, or a later one because of allowed no-ops.
+fn check_index(lab: &RaftLab, index: u64, expected: u64) -> Outcome {
+    let follows_no_ops = index > expected && lab.allows(Freedom::NoOp);
+    ensure!(index == expected || follows_no_ops, Rule::Index, "got {index}, not {expected}");
+    Ok(())
+}
+
 async fn basic_agree_2b(lab: RaftLab) -> Outcome {
     for expected in 1..=3 {
-        lab.demand_uncommitted(expected)?;
+        if !lab.has_used(Freedom::NoOp) && !lab.allows(Freedom::NoOp) {
+            lab.demand_uncommitted(expected)?;
+        }
         let index = lab.one_number(expected * 100, lab.servers(), Retry::No).await?;
-        ensure!(index == expected, Rule::Index, "got {index}, not {expected}");
+        check_index(&lab, index, expected)?;
     }
     Ok(())
 }
@@ -59,7 +69,7 @@ async fn rpc_bytes_2b(lab: RaftLab) -> Outcome {
     for expected in 2..=11 {
         let command: Vec<u8> = (0..5000).map(|_| b'a' + lab.below(26) as u8).collect();
         let index = lab.one(&command, lab.servers(), Retry::No).await?;
-        ensure!(index == expected, Rule::Index, "got {index}, not {expected}");
+        check_index(&lab, index, expected)?;
     }
     let bytes = lab.bytes_total() - before;
     let crossings = bytes / 5_000;
@@ -91,9 +101,9 @@ async fn follower_failure_2b(lab: RaftLab) -> Outcome {
     let Some(id) = lab.start(leader, b"104") else {
         fail!(NoProgress::AcceptsCommands, "leader n{leader} refused a command");
     };
-    ensure!(id.index.get() == 4, Rule::Index, "got {}, not 4", id.index);
+    check_index(&lab, id.index.get(), 4)?;
     lab.sleep_ms(2_000).await;
-    lab.demand_uncommitted(4)
+    lab.demand_uncommitted(id.index.get())
 }
 
 async fn leader_failure_2b(lab: RaftLab) -> Outcome {
@@ -107,11 +117,12 @@ async fn leader_failure_2b(lab: RaftLab) -> Outcome {
 
     let second = lab.check_one_leader().await?;
     lab.disconnect(second);
+    let next = last_index(&lab) + 1;
     for server in 0..n {
         lab.start(server, b"104");
     }
     lab.sleep_ms(2_000).await;
-    lab.demand_uncommitted(4)
+    lab.demand_uncommitted(next)
 }
 
 async fn fail_agree_2b(lab: RaftLab) -> Outcome {
@@ -142,9 +153,9 @@ async fn fail_no_agree_2b(lab: RaftLab) -> Outcome {
     let Some(id) = lab.start(leader, b"20") else {
         fail!(NoProgress::AcceptsCommands, "leader n{leader} refused a command");
     };
-    ensure!(id.index.get() == 2, Rule::Index, "got {}, not 2", id.index);
+    check_index(&lab, id.index.get(), 2)?;
     lab.sleep_ms(2_000).await;
-    lab.demand_uncommitted(2)?;
+    lab.demand_uncommitted(id.index.get())?;
 
     connect(&lab, followers);
     // The new leader may be one of the three reconnected servers, which don't have entry 2.
@@ -152,7 +163,9 @@ async fn fail_no_agree_2b(lab: RaftLab) -> Outcome {
     let Some(id) = lab.start(leader, b"30") else {
         fail!(NoProgress::AcceptsCommands, "leader n{leader} refused a command");
     };
-    ensure!((2..=3).contains(&id.index.get()), Rule::Index, "got {}, not 2 or 3", id.index);
+    let follows_no_ops = id.index.get() > 3 && lab.allows(Freedom::NoOp);
+    let is_expected = (2..=3).contains(&id.index.get()) || follows_no_ops;
+    ensure!(is_expected, Rule::Index, "got {}, not 2 or 3", id.index);
     lab.one_number(1000, n, Retry::Yes).await?;
     Ok(())
 }

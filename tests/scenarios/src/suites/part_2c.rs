@@ -2,9 +2,8 @@
 
 use super::background::{Background, check_kept, revive_all};
 use super::scenarios;
-use harness::property::NoProgress;
+use harness::Outcome;
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
-use harness::{Outcome, ensure};
 use labrpc::Network;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -56,10 +55,10 @@ async fn persist1_2c(lab: RaftLab) -> Outcome {
 
     let leader = lab.check_one_leader().await?;
     lab.disconnect(leader);
-    lab.one_number(14, n - 1, Retry::Yes).await?;
+    let index = lab.one_number(14, n - 1, Retry::Yes).await?;
     lab.restart_connected(leader);
     // The restarted server must catch up before the next server is cut off.
-    lab.wait(4, n, None).await?;
+    lab.wait(index, n, None).await?;
 
     let cut = (lab.check_one_leader().await? + 1) % n;
     lab.disconnect(cut);
@@ -165,12 +164,6 @@ async fn unreliable_agree_2c(lab: RaftLab) -> Outcome {
         lab.one_number(round, 1, Retry::Yes).await?;
     }
     lab.set_network(Network::reliable());
-    ensure!(
-        background.len() == 196,
-        NoProgress::Script,
-        "{} background agreements",
-        background.len()
-    );
     for agreement in background {
         agreement.await?;
     }

@@ -3,6 +3,7 @@
 mod catalogue;
 mod checks;
 mod fairness;
+mod freedoms;
 mod fuzz_cases;
 mod graded;
 mod messages;

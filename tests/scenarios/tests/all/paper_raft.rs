@@ -6,7 +6,7 @@
 
 mod follower;
 mod leader;
-mod variants;
+pub mod variants;
 
 pub use variants::{Design, Mistake, catalogue};
 
@@ -14,7 +14,7 @@ use crate::situations::recorder;
 use labgob::Bytes;
 use labrpc::{Context, Instant, Kind, NodeId, Persister, Wire};
 use leader::Progress;
-use raft::{Applied, Config, Consensus, Index, LogId, NotLeader, Status, Term, View};
+use raft::{Applied, Config, Consensus, Freedom, Index, LogId, NotLeader, Status, Term, View};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::time::Duration;
@@ -40,6 +40,8 @@ pub struct Message {
 pub enum Body {
     RequestVote { last: LogId },
     Vote { granted: bool },
+    RequestPreVote { last: LogId },
+    PreVote { asked_in: Term, granted: bool },
     Append { prev: LogId, entries: Vec<Entry>, commit: Index },
     Appended { asked_in: Term, matched: Index },
     Refused { asked_in: Term, try_next: Index },
@@ -50,7 +52,10 @@ pub enum Body {
 impl Wire for Message {
     fn kind(&self) -> Kind {
         match self.body {
-            Body::RequestVote { .. } | Body::Append { .. } | Body::Snapshot { .. } => Kind::Request,
+            Body::RequestPreVote { .. }
+            | Body::RequestVote { .. }
+            | Body::Append { .. }
+            | Body::Snapshot { .. } => Kind::Request,
             _ => Kind::Reply,
         }
     }
@@ -69,6 +74,7 @@ pub struct PaperRaft {
     others: Vec<NodeId>,
     config: Config,
     design: Design,
+    freedoms: &'static [Freedom],
     mistake: Option<Mistake>,
     pub term: Term,
     pub voted_for: Option<NodeId>,
@@ -82,6 +88,8 @@ pub struct PaperRaft {
     pub role: Role,
     /// The other servers that have voted for this one in its latest election.
     pub voters: Vec<NodeId>,
+    /// The servers that have granted a pre-vote, while this one asks for them.
+    pre_voters: Option<Vec<NodeId>>,
     /// What this server knew about `others` when it last led.
     progress: Vec<Progress>,
     election_at: Instant,
@@ -95,6 +103,10 @@ pub struct PaperRaft {
 impl PaperRaft {
     fn makes(&self, mistake: Mistake) -> bool {
         self.mistake == Some(mistake)
+    }
+
+    fn uses(&self, freedom: Freedom) -> bool {
+        self.freedoms.contains(&freedom)
     }
 
     pub fn last(&self) -> LogId {
@@ -201,9 +213,34 @@ impl PaperRaft {
             self.reset_election_timer(cx);
         }
         (self.term, self.voted_for, self.role) = (message.term, None, Role::Follower);
+        self.pre_voters = None;
         let is_snapshot = matches!(message.body, Body::Snapshot { .. });
         if !(is_snapshot && self.makes(Mistake::TermOfSnapshotIsNotSaved)) {
             self.save_term_and_vote(cx);
+        }
+    }
+
+    fn on_election_timeout(&mut self, cx: &mut Cx<'_>) {
+        // This Raft lacks check quorum, which the scenarios for real networks demand with pre-vote.
+        if !self.uses(Freedom::PreVote) || self.config.check_quorum || self.others.is_empty() {
+            return self.become_candidate(cx);
+        }
+        (self.role, self.pre_voters) = (Role::Follower, Some(Vec::new()));
+        self.reset_election_timer(cx);
+        for &other in &self.others {
+            self.send(cx, other, Body::RequestPreVote { last: self.last() });
+        }
+    }
+
+    fn on_pre_vote(&mut self, cx: &mut Cx<'_>, from: NodeId) {
+        let Some(mut voters) = self.pre_voters.take() else { return };
+        if !voters.contains(&from) {
+            voters.push(from);
+        }
+        if self.is_majority(voters.len()) {
+            self.become_candidate(cx);
+        } else {
+            self.pre_voters = Some(voters);
         }
     }
 
@@ -220,6 +257,9 @@ impl PaperRaft {
 
     fn request_votes(&mut self, cx: &mut Cx<'_>) {
         self.heartbeat_at = cx.now + self.config.heartbeat;
+        if self.uses(Freedom::RequestsVotesOnce) {
+            self.heartbeat_at = self.election_at;
+        }
         for &other in self.others.iter().filter(|other| !self.voters.contains(other)) {
             self.send(cx, other, Body::RequestVote { last: self.last() });
         }
@@ -236,17 +276,24 @@ impl PaperRaft {
         }
     }
 
+    fn has_leader(&self, now: Instant) -> bool {
+        let is_recent = |heard| now.since(heard) < self.config.election_timeout.start;
+        self.role == Role::Leader || self.heard_leader_at.is_some_and(is_recent)
+    }
+
     /// Returns whether the server handles a message as if the network had lost it.
     fn ignores(&self, now: Instant, message: &Message) -> bool {
         let is_later = message.term > self.term;
         match message.body {
             Body::RequestVote { .. } if self.design == Design::IgnoresVoteRequests => {
-                let is_recent = |heard| now.since(heard) < self.config.election_timeout.start;
-                self.role == Role::Leader || self.heard_leader_at.is_some_and(is_recent)
+                self.has_leader(now)
             }
             Body::Vote { .. } => is_later && self.makes(Mistake::IgnoresTermOfVote),
             Body::SnapshotReply { .. } => {
                 is_later && self.makes(Mistake::IgnoresTermOfSnapshotReply)
+            }
+            Body::RequestVote { .. } | Body::Append { .. } | Body::Snapshot { .. } => {
+                message.term < self.term && self.uses(Freedom::DropsStaleRequests)
             }
             _ => false,
         }
@@ -255,6 +302,10 @@ impl PaperRaft {
 
 impl Consensus for PaperRaft {
     type Message = Message;
+
+    fn freedoms() -> &'static [Freedom] {
+        variants::DECLARED.get()
+    }
 
     fn boot(cx: &mut Cx<'_>, peers: &[NodeId], config: Config) -> Self {
         recorder::on_boot(cx);
@@ -266,6 +317,7 @@ impl Consensus for PaperRaft {
             others: peers.iter().copied().filter(|peer| *peer != cx.me).collect(),
             config,
             design,
+            freedoms: variants::USED.get(),
             mistake,
             term,
             voted_for,
@@ -276,6 +328,7 @@ impl Consensus for PaperRaft {
             applied: Index::BEFORE_FIRST,
             role: Role::Follower,
             voters: Vec::new(),
+            pre_voters: None,
             progress: Vec::new(),
             election_at: cx.now,
             heartbeat_at: cx.now,
@@ -306,7 +359,14 @@ impl Consensus for PaperRaft {
         match body {
             Body::RequestVote { last } => self.on_request_vote(cx, from, term, last),
             Body::Vote { granted: true } => self.on_vote(cx, from, term),
-            Body::Vote { granted: false } => {}
+            Body::RequestPreVote { last } => {
+                let granted = self.is_up_to_date(last) && !self.has_leader(cx.now);
+                self.send(cx, from, Body::PreVote { asked_in: term, granted });
+            }
+            Body::PreVote { asked_in, granted: true } if asked_in == self.term => {
+                self.on_pre_vote(cx, from);
+            }
+            Body::Vote { granted: false } | Body::PreVote { .. } => {}
             Body::Append { prev, entries, commit } => {
                 let reply = self.on_append(cx, term, prev, entries, commit);
                 if self.design == Design::Polling {
@@ -336,7 +396,7 @@ impl Consensus for PaperRaft {
         match self.role {
             Role::Leader if is_heartbeat => self.send_heartbeats(cx),
             Role::Leader => {}
-            _ if cx.now >= self.election_at => self.become_candidate(cx),
+            _ if cx.now >= self.election_at => self.on_election_timeout(cx),
             Role::Candidate if is_heartbeat => self.request_votes(cx),
             _ => {}
         }
@@ -368,6 +428,12 @@ impl Consensus for PaperRaft {
         if self.applied < self.base.index {
             self.applied = self.base.index;
             return Some(Applied::Snapshot { last: self.base, state: &self.state });
+        }
+        while self.design == Design::HidesNoOps
+            && self.applied < self.commit
+            && self.entry_at(self.applied.next())?.command.is_empty()
+        {
+            self.applied = self.applied.next();
         }
         if self.applied >= self.commit {
             return None;

@@ -16,10 +16,11 @@ fn first_failure(catalogue: &Catalogue, scenario: &str) -> Option<Failure> {
     (0..DEFAULT_SEEDS).find_map(|seed| case.run(seed, &options).outcome.err())
 }
 
-#[test]
-fn a_graded_scenario_catches_each_mistake() {
+/// Each mistake, a scenario that catches it, and the violated property.
+pub const MISTAKES: &[(Mistake, &str, &str)] = {
+    #[allow(clippy::enum_glob_use, reason = "the list names each variant")]
     use Mistake::*;
-    let expected = [
+    &[
         (CountsVotesOnlyInReplies, "single_server_2x", "one leader"),
         (CountsVoteOfEarlierTerm, "stale_votes_2x", "election safety"),
         (CountsVoteTwice, "any_order_2x", "leader completeness"),
@@ -55,11 +56,15 @@ fn a_graded_scenario_catches_each_mistake() {
         (SnapshotKeepsTimer, "deposed_leader_2x", "stable leader"),
         (CandidateIgnoresLeader, "deposed_leader_2x", "stable leader"),
         (BootRepairsOnlyMemory, "deposed_leader_2x", "persist before sending"),
-    ];
-    for (mistake, scenario, property) in expected {
+    ]
+};
+
+#[test]
+fn a_graded_scenario_catches_each_mistake() {
+    for &(mistake, scenario, property) in MISTAKES {
         assert!(points::of(scenario).is_some(), "{scenario} isn't graded");
         // This mistake does harm only if an append can end before the leader's commit index.
-        let is_short = mistake == CommitsUnverifiedEntries;
+        let is_short = mistake == Mistake::CommitsUnverifiedEntries;
         let design = if is_short { Design::OneEntry } else { Design::Figure2 };
         let failure = first_failure(&catalogue(design, Some(mistake)), scenario);
         assert_eq!(failure.map(|it| it.property).as_deref(), Some(property), "{mistake:?}");
@@ -104,8 +109,6 @@ fn one_entry_in_each_append_fails_only_the_scenarios_that_the_chapter_names() {
 
 #[test]
 fn a_failure_names_a_forbidden_design() {
-    let failure = first_failure(&catalogue(Design::NoOp, None), "basic_agree_2b").unwrap();
-    assert!(failure.facts.contains("Likely cause: a new leader added an entry"), "{failure}");
     let failure =
         first_failure(&Catalogue::of_raft::<Tuned<PRE_VOTE>>(), "deaf_leader_2x").unwrap();
     assert!(failure.facts.contains("Likely cause: a server sent requests before"), "{failure}");

@@ -7,11 +7,12 @@
 use super::state::State;
 use crate::node::Node;
 use crate::panics::catch_panic;
+use crate::property::Unsafe;
 use crate::simulation::check_view;
 use crate::{Failure, Outcome, ensure};
 use labrpc::{NodeId, World};
 
-const PROPERTY: &str = "crash between writes";
+const PROPERTY: Unsafe = Unsafe::CrashBetweenWrites;
 
 impl State {
     /// Fails unless a server may boot with this state, after a crash in a step.

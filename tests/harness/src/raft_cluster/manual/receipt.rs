@@ -2,12 +2,12 @@
 //! the message's contents.
 
 use super::Sent;
-use crate::property::{NoProgress, Unsafe};
+use crate::property::{NoProgress, Rule, Unsafe};
 use crate::raft_cluster::RaftLab;
 use crate::script::ServerId;
 use crate::{Outcome, ensure, fail};
 use labrpc::{Kind, NodeId, Process};
-use raft::{Config, Status, View};
+use raft::{Config, Freedom, Status, View};
 use std::time::Duration;
 
 /// The state of a server before or after it handles a message.
@@ -30,13 +30,18 @@ impl Receiver {
     }
 }
 
-pub(super) fn check(sent: &Sent, before: &Receiver, after: &Receiver) -> Outcome {
+pub(super) fn check(lab: &RaftLab, sent: &Sent, before: &Receiver, after: &Receiver) -> Outcome {
+    let is_request = sent.message.kind() == Kind::Request;
+    // A server of any term can grant a pre-vote, so the rules about terms don't hold for these.
+    let leads = before.status.is_leader || after.status.is_leader;
+    if lab.adapts_to(Freedom::PreVote) && !is_request && !leads {
+        return Ok(());
+    }
     if sent.sender.term < before.status.term {
         return check_earlier_term(sent, before, after);
     }
     let (from, to) = (sent.message.sender(), sent.message.receiver());
     let (term, old, new) = (sent.sender.term, before.status, after.status);
-    let is_request = sent.message.kind() == Kind::Request;
     // A server may ignore vote requests while it believes in a leader (section 6), and replies to
     // its requests of earlier terms.
     let must_adopt =
@@ -76,14 +81,15 @@ fn check_earlier_term(sent: &Sent, before: &Receiver, after: &Receiver) -> Outco
     let is_request = sent.message.kind() == Kind::Request;
     // A Raft that polls its deadlines may put off its next wake-up, but not for long.
     let is_put_off = after.wait > before.wait && after.wait > Some(Config::default().heartbeat);
+    // To step down or to waste a vote only delays an election. Monitors notice a wrong leader.
     let (property, changed) = if old.is_leader != new.is_leader {
-        ("earlier term", "role")
+        (Rule::IgnoresEarlierTerms.name(), "role")
     } else if old.last != new.last {
-        ("earlier term", "log")
+        (Unsafe::EarlierTerm.name(), "log")
     } else if before.voted_for != after.voted_for {
-        ("earlier term", "vote")
+        (Rule::IgnoresEarlierTerms.name(), "vote")
     } else if is_request && !new.is_leader && is_put_off {
-        ("election timer", "election timer")
+        (NoProgress::ElectionTimer.name(), "election timer")
     } else {
         return Ok(());
     };

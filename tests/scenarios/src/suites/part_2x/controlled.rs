@@ -1,11 +1,11 @@
 //! A cluster whose links and elections the scenario controls.
 
 use crate::suites::background::connect;
-use harness::property::{NoProgress, Unsafe};
+use harness::property::{NoProgress, Skipped, Unsafe};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure, fail};
 use labrpc::{Chance, Network, NodeId};
-use raft::{Index, Term};
+use raft::{Freedom, Index, Term};
 use std::cell::RefCell;
 use std::time::Duration;
 
@@ -46,6 +46,13 @@ impl ControlledCluster {
     /// scenarios with thousands of entries.
     pub fn sampled(lab: RaftLab) -> Self {
         Self { lab, slowed_down: RefCell::default() }
+    }
+
+    /// Ends a script that needs a server to raise its term alone, if the Raft has pre-vote.
+    pub fn skip_with_pre_vote(&self) -> Outcome {
+        let has_pre_vote = self.lab.adapts_to(Freedom::PreVote);
+        ensure!(!has_pre_vote, Skipped::PreVote, "a server that is cut off keeps its term");
+        Ok(())
     }
 
     /// Connects these pairs of servers, in both directions, and cuts all other links. Resets all
@@ -137,8 +144,17 @@ impl ControlledCluster {
         self.connect_star(leader, voters);
         self.slow_down(slow);
         for _ in 0..2_000 {
+            for &voter in voters {
+                // A leader may refuse pre-votes for ever.
+                if self.lab.adapts_to(Freedom::PreVote) && self.status_of(voter).is_leader {
+                    self.lab.world(|world| world.restart(id(voter)).expect("its disk is not lost"));
+                }
+            }
             let status = self.status_of(leader);
-            if status.is_leader && Some(status.term) >= highest_term(voters) {
+            // A voter without the leader's no-op couldn't win the script's next election.
+            let awaits_no_op = self.lab.has_used(Freedom::NoOp)
+                && voters.iter().any(|&voter| self.status_of(voter).last.term < status.last.term);
+            if status.is_leader && Some(status.term) >= highest_term(voters) && !awaits_no_op {
                 return true;
             }
             self.lab.sleep_ms(10).await;
@@ -171,7 +187,9 @@ impl ControlledCluster {
     /// Waits until the last entry of a server has this index.
     pub async fn wait_for_log_end(&self, server: usize, index: Index) -> Outcome {
         let last = || self.status_of(server).last;
-        if self.lab.poll(10, 5_000, || last().index == index).await {
+        // An election that the script hasn't planned can add a no-op.
+        let is_past = || self.lab.has_used(Freedom::NoOp) && self.status_of(server).commit > index;
+        if self.lab.poll(10, 5_000, || last().index == index || is_past()).await {
             return Ok(());
         }
         fail!(

@@ -1,15 +1,27 @@
 //! Scenarios about elections, such as double votes, late votes, and leaders that are cut off.
 
 use super::controlled::{ControlledCluster, id, twice};
-use crate::suites::background::agree_on;
-use harness::property::{NoProgress, Unsafe};
+use super::freedoms::{double_vote_with_pre_vote, stale_votes_with_pre_vote};
+use crate::suites::background::{agree_on, last_index};
+use harness::property::{NoProgress, Rule, Skipped, Unsafe};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::{Chance, CrashPoint, Network};
-use raft::Term;
+use raft::{Freedom, Term};
 use std::time::Duration;
 
+/// Gives no verdict if a script never reached its situation, unless a forbidden pre-vote is the
+/// cause.
+fn check_reached(lab: &RaftLab, times: u32, facts: &str) -> Outcome {
+    ensure!(times > 0 || !lab.has_used(Freedom::PreVote), Rule::NewTerm, "{facts}");
+    ensure!(times > 0, Skipped::NotReached, "{facts}");
+    Ok(())
+}
+
 pub(super) async fn double_vote_2x(lab: RaftLab) -> Outcome {
+    if lab.allows(Freedom::PreVote) {
+        return double_vote_with_pre_vote(&lab)?.release_and_agree().await;
+    }
     ask_for_two_votes(&lab, 4, None).await
 }
 
@@ -22,6 +34,7 @@ pub(super) async fn ask_for_two_votes(
     point: Option<CrashPoint>,
 ) -> Outcome {
     let cluster = ControlledCluster::start(lab).await?;
+    cluster.skip_with_pre_vote()?;
     let mut tied_elections = 0;
     for _ in 0..times {
         cluster.elect_with_followers(2, &[0, 1]).await?;
@@ -64,11 +77,13 @@ pub(super) async fn ask_for_two_votes(
         lab.set_network(Network::reliable());
         cluster.reconnect_and_agree().await?;
     }
-    ensure!(tied_elections > 0, NoProgress::Script, "n0 and n1 never campaigned in the same term");
-    Ok(())
+    check_reached(lab, tied_elections, "n0 and n1 never campaigned in the same term")
 }
 
 pub(super) async fn stale_votes_2x(lab: RaftLab) -> Outcome {
+    if lab.allows(Freedom::PreVote) {
+        return stale_votes_with_pre_vote(&lab)?.release_and_agree().await;
+    }
     let cluster = ControlledCluster::start(&lab).await?;
     let mut late_votes = 0;
     for _ in 0..10 {
@@ -130,15 +145,15 @@ pub(super) async fn stale_votes_2x(lab: RaftLab) -> Outcome {
         }
         cluster.reconnect_and_agree().await?;
     }
-    ensure!(late_votes > 0, NoProgress::Script, "n0 never campaigned in the term of n1");
-    Ok(())
+    check_reached(&lab, late_votes, "n0 never campaigned in the term of n1")
 }
 
 pub(super) async fn even_split_2x(lab: RaftLab) -> Outcome {
     let cluster = ControlledCluster::new(lab.clone());
     for _ in 0..3 {
-        let last = lab.one_random(4, Retry::Yes).await?;
+        lab.one_random(4, Retry::Yes).await?;
         let leader = lab.check_one_leader().await?;
+        let last = last_index(&lab);
         let at = |k: usize| (leader + k) % 4;
         cluster.connect_only(&[(at(0), at(1)), (at(2), at(3))]);
         for server in 0..4 {
@@ -288,6 +303,7 @@ async fn elects_one_of(cluster: &ControlledCluster, servers: &[usize]) -> bool {
 
 pub(super) async fn deaf_leader_2x(lab: RaftLab) -> Outcome {
     let cluster = ControlledCluster::start(&lab).await?;
+    cluster.skip_with_pre_vote()?;
     for _ in 0..3 {
         // Server 4 misses an entry, and campaigns in later terms.
         cluster.elect(0, &[1, 2, 3, 4]).await?;
@@ -314,6 +330,10 @@ pub(super) async fn deaf_leader_2x(lab: RaftLab) -> Outcome {
             NoProgress::Election,
             "the heartbeats of n0, which leads an earlier term, prevented an election for 5 s"
         );
+        if lab.allows(Freedom::DropsStaleRequests) {
+            cluster.reconnect_and_agree().await?;
+            continue;
+        }
         // Now server 0 gets replies to its heartbeats, but no requests. The replies have a later term.
         let only_replies = Network { request_loss: Chance::of(1, 1), ..Network::reliable() };
         let set_links = |network: Option<&Network>| {
@@ -347,6 +367,7 @@ async fn leave_without_leader(cluster: &ControlledCluster) -> Outcome<Term> {
 
 pub(super) async fn repeated_vote_2x(lab: RaftLab) -> Outcome {
     let cluster = ControlledCluster::start(&lab).await?;
+    cluster.skip_with_pre_vote()?;
     for _ in 0..3 {
         // Server 0 campaigns. Server 1 gets each of its vote requests twice, 50 ms apart.
         let before = leave_without_leader(&cluster).await?;
@@ -368,6 +389,9 @@ pub(super) async fn repeated_vote_2x(lab: RaftLab) -> Outcome {
         );
         lab.world(|world| world.set_link(id(0), id(1), None));
         cluster.reconnect_and_agree().await?;
+    }
+    if lab.allows(Freedom::RequestsVotesOnce) {
+        return Ok(());
     }
     let mut asked_again = false;
     for _ in 0..3 {

@@ -1,16 +1,28 @@
 //! Scenarios about replication: figure 8 of the paper, and late acknowledgements.
 
 use super::controlled::{ControlledCluster, id, twice};
+use super::freedoms::{Figure8, figure_8_with_no_ops};
 use crate::suites::background::connect;
-use harness::property::{NoProgress, TooSlow, Unsafe};
+use harness::property::{NoProgress, Rule, TooSlow, Unsafe};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::Network;
-use raft::Index;
+use raft::{Freedom, Index};
 
 impl ControlledCluster {
     /// Reproduces figure 8 up to (c): server 0 leads again, and its old entry 2 is on a majority.
-    async fn reproduce_figure_8_until_c(&self) -> Outcome {
+    /// Returns the index of that entry.
+    async fn reproduce_figure_8_until_c(&self) -> Outcome<Index> {
+        let outcome = self.play_figure_8_until_c().await;
+        ensure!(
+            !self.lab.has_used(Freedom::NoOp),
+            Rule::NoEntriesOfItsOwn,
+            "figure 8 needs a leader without an entry of its term"
+        );
+        outcome
+    }
+
+    async fn play_figure_8_until_c(&self) -> Outcome<Index> {
         self.elect(0, &[1, 2, 3, 4]).await?;
         self.connect_all();
         self.lab.one("first", 5, Retry::Yes).await?;
@@ -30,14 +42,18 @@ impl ControlledCluster {
         self.elect(0, &[1, 2]).await?;
         self.wait_for_log_end(2, two).await?;
         self.lab.sleep_ms(500).await;
-        Ok(())
+        Ok(two)
     }
 }
 
 pub(super) async fn figure_8_2x(lab: RaftLab) -> Outcome {
+    if lab.allows(Freedom::NoOp) {
+        return figure_8_with_no_ops(&lab, Figure8::Replaced)?.release_and_agree().await;
+    }
     let cluster = ControlledCluster::new(lab.clone());
-    cluster.reproduce_figure_8_until_c().await?;
-    cluster.demand_commit_at_most(1, "no entry of the leader's current term is on a majority")?;
+    let two = cluster.reproduce_figure_8_until_c().await?.get();
+    cluster
+        .demand_commit_at_most(two - 1, "no entry of the leader's current term is on a majority")?;
     // (d) Server 0 crashes. Server 4 wins the election, because its last entry has a later term.
     // Then it replaces entry 2 on the other servers.
     lab.crash(0);
@@ -48,17 +64,17 @@ pub(super) async fn figure_8_2x(lab: RaftLab) -> Outcome {
     for _ in 0..20 {
         lab.start(4, b"after the rival");
         lab.sleep_ms(500).await;
-        if lab.n_committed(2) >= 3 {
+        if lab.n_committed(two) >= 3 {
             break;
         }
     }
     ensure!(
-        lab.n_committed(2) >= 3,
+        lab.n_committed(two) >= 3,
         NoProgress::Agreement,
         "n4 and two others did not agree within 10 s"
     );
     ensure!(
-        lab.command_at(2).as_deref() == Some(b"rival"),
+        lab.command_at(two).as_deref() == Some(b"rival"),
         NoProgress::Figure8,
         "entry 2 is not that of n4"
     );
@@ -66,8 +82,11 @@ pub(super) async fn figure_8_2x(lab: RaftLab) -> Outcome {
 }
 
 pub(super) async fn figure_8_committed_2x(lab: RaftLab) -> Outcome {
+    if lab.allows(Freedom::NoOp) {
+        return figure_8_with_no_ops(&lab, Figure8::Committed)?.release_and_agree().await;
+    }
     let cluster = ControlledCluster::new(lab.clone());
-    cluster.reproduce_figure_8_until_c().await?;
+    let two = cluster.reproduce_figure_8_until_c().await?.get();
     // (e) Before server 0 crashes, an entry of its current term reaches a majority.
     let three = cluster.propose(0, "own")?;
     lab.wait(three.get(), 3, None).await?;
@@ -76,7 +95,11 @@ pub(super) async fn figure_8_committed_2x(lab: RaftLab) -> Outcome {
     let won = cluster.try_elect(4, &[1, 2, 3]).await;
     ensure!(!won, Unsafe::LeaderCompleteness, "n4 leads without a committed entry");
     cluster.reconnect_and_agree().await?;
-    ensure!(lab.command_at(2).as_deref() == Some(b"old"), NoProgress::Figure8, "entry 2 was lost");
+    ensure!(
+        lab.command_at(two).as_deref() == Some(b"old"),
+        NoProgress::Figure8,
+        "entry 2 was lost"
+    );
     Ok(())
 }
 
@@ -101,9 +124,10 @@ pub(super) async fn kept_match_index_2x(lab: RaftLab) -> Outcome {
     cluster.elect(0, &[1, 2, 3, 4]).await?;
     lab.sleep_ms(300).await;
     cluster.connect_star(0, &[2]);
+    let shared = cluster.status_of(0).last.index.get();
     cluster.replicate(0, 2, &["p", "q"]).await?;
     lab.sleep_ms(300).await;
-    cluster.demand_commit_at_most(two.get(), "only two of five servers have the next entries")?;
+    cluster.demand_commit_at_most(shared, "only two of five servers have the next entries")?;
     cluster.elect(3, &[1, 4]).await?;
     cluster.reconnect_and_agree().await
 }
@@ -182,13 +206,14 @@ pub(super) async fn stale_replies_2x(lab: RaftLab) -> Outcome {
     cluster.reset_clocks();
     lab.sleep_ms(300).await;
     isolate(&[(0, 2)]);
+    let shared = cluster.status_of(0).last.index.get();
     cluster.replicate(0, 2, &["p", "q", "r"]).await?;
     lab.sleep_ms(100).await;
     // The duplicates arrive: they acknowledge entries 2 to 5, which have been replaced.
     lab.sleep_ms(1_000).await;
     lab.world(|world| world.unclog(id(1), id(0)));
     lab.sleep_ms(300).await;
-    cluster.demand_commit_at_most(two.get(), "only two of five servers have the next entries")?;
+    cluster.demand_commit_at_most(shared, "only two of five servers have the next entries")?;
     cluster.elect(3, &[1, 4]).await?;
     cluster.reconnect_and_agree().await?;
     acknowledge_twice(&cluster).await

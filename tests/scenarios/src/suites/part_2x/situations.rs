@@ -7,7 +7,7 @@ use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 
 /// Makes a server the leader. Its log must be up-to-date.
-fn elect(cluster: &mut ManualCluster, leader: usize, voters: &[usize]) -> Outcome {
+pub(super) fn elect(cluster: &mut ManualCluster, leader: usize, voters: &[usize]) -> Outcome {
     let has_won = cluster.try_elect(leader, voters)?;
     ensure!(has_won, NoProgress::Election, "n{leader} did not get the votes of {voters:?}");
     Ok(())
@@ -320,7 +320,11 @@ impl Adversary {
     fn disturb(&mut self, server: usize) -> Outcome {
         self.maybe_plan_crash(server);
         match self.lab.below(16) {
-            0..=4 => self.cluster.campaign(server)?,
+            0..=4 => {
+                self.cluster.campaign(server)?;
+                let servers: Vec<usize> = (0..self.lab.servers()).collect();
+                self.cluster.collect_pre_votes(server, &servers)?;
+            }
             5 | 6 => self.cluster.take_snapshot(server)?,
             7 => self.cluster.restart(server)?,
             _ => {}

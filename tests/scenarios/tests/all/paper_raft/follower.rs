@@ -6,6 +6,17 @@ use labrpc::NodeId;
 use raft::{Index, LogId, Term};
 
 impl PaperRaft {
+    pub(super) fn is_up_to_date(&self, last: LogId) -> bool {
+        let mut own = self.last();
+        if self.log.is_empty() && self.makes(Mistake::VoteForgetsTermOfSnapshot) {
+            own.term = Term::default();
+        }
+        if self.makes(Mistake::VotesForLongerLogOfEarlierTerm) {
+            return last.term > own.term || last.index >= own.index;
+        }
+        last >= own
+    }
+
     pub(super) fn on_request_vote(
         &mut self,
         cx: &mut Cx<'_>,
@@ -13,14 +24,7 @@ impl PaperRaft {
         term: Term,
         last: LogId,
     ) {
-        let mut own = self.last();
-        if self.log.is_empty() && self.makes(Mistake::VoteForgetsTermOfSnapshot) {
-            own.term = Term::default();
-        }
-        let mut is_up_to_date = last >= own;
-        if self.makes(Mistake::VotesForLongerLogOfEarlierTerm) {
-            is_up_to_date = last.term > own.term || last.index >= own.index;
-        }
+        let is_up_to_date = self.is_up_to_date(last);
         let is_current = term == self.term || self.makes(Mistake::VotesInEarlierTerm);
         let granted = is_current && is_up_to_date && self.voted_for.is_none_or(|it| it == from);
         if granted {
@@ -39,6 +43,7 @@ impl PaperRaft {
         if !(self.role == Role::Candidate && self.makes(Mistake::CandidateIgnoresLeader)) {
             self.role = Role::Follower;
         }
+        self.pre_voters = None;
         self.heard_leader_at = Some(cx.now);
         self.reset_election_timer(cx);
     }

@@ -3,7 +3,7 @@
 use super::{Body, Cx, Design, Entry, Mistake, PaperRaft, Role};
 use labgob::Bytes;
 use labrpc::NodeId;
-use raft::{Index, LogId, Term};
+use raft::{Freedom, Index, LogId, Term};
 
 /// What a leader knows about a follower.
 #[derive(Clone, Copy, Default)]
@@ -30,8 +30,10 @@ impl PaperRaft {
         for progress in &mut self.progress {
             progress.next = next;
         }
-        if self.design == Design::NoOp {
+        let is_wanted = self.design != Design::NoOpIfNeeded || self.commit < self.last().index;
+        if self.uses(Freedom::NoOp) && is_wanted {
             self.push(cx, Entry { term: self.term, command: Bytes::default() });
+            self.maybe_commit();
         }
         self.send_heartbeats(cx);
     }

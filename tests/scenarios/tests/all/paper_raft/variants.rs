@@ -1,6 +1,7 @@
 //! The ways in which a [`PaperRaft`] can differ from the paper.
 
 use super::PaperRaft;
+use raft::Freedom;
 use scenarios::catalogue::Catalogue;
 use std::cell::Cell;
 
@@ -16,8 +17,10 @@ pub enum Design {
     Polling,
     /// A follower drops a log that a snapshot doesn't match, and then saves the snapshot.
     DropsLogFirst,
-    /// A new leader adds an entry without a command (section 8).
-    NoOp,
+    /// A new leader adds a no-op only if it has entries that it doesn't know to be committed.
+    NoOpIfNeeded,
+    /// `next_applied` leaves out no-ops.
+    HidesNoOps,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +66,10 @@ thread_local! {
     /// The variant of the servers that boot on this thread.
     pub(super) static CHOSEN: Cell<(Design, Option<Mistake>)> =
         const { Cell::new((Design::Figure2, None)) };
+    /// The freedoms that they use.
+    pub static USED: Cell<&'static [Freedom]> = const { Cell::new(&[]) };
+    /// The freedoms that they declare.
+    pub static DECLARED: Cell<&'static [Freedom]> = const { Cell::new(&[]) };
 }
 
 /// Returns the scenarios of lab 2 for a variant. Until the next call, all runs on this thread have

@@ -66,6 +66,7 @@ pub fn of_message(raft: &PaperRaft, from: NodeId, message: &Message) -> Vec<Row>
             ("snapshot reply", "success")
         }
         Body::SnapshotReply { .. } => ("snapshot reply", "request was stale"),
+        Body::RequestPreVote { .. } | Body::PreVote { .. } => return Vec::new(),
     };
     vec![row]
 }
