@@ -4,7 +4,7 @@ use crate::Design;
 use crate::mistake::{Mistake, activate};
 use lab::harness::Failure;
 use lab::harness::run::Options;
-use lab::scenarios::catalogue::Case;
+use lab::scenarios::catalogue::{Case, is_adversary};
 use lab::scenarios::points;
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -42,7 +42,7 @@ impl Trial {
     /// Returns a trial with only the adversary's scenario.
     pub fn of_adversary(design: &Design) -> Self {
         let mut cases = (design.catalogue)().graded().cases().to_vec();
-        cases.retain(|case| case.name().starts_with("adversary_"));
+        cases.retain(|case| is_adversary(case.name()));
         Self { cases }
     }
 

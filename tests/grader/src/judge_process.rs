@@ -4,6 +4,7 @@
 use crate::grade::Reason;
 use judge::protocol::{Request, Response, Task};
 use process::child::{self, End, Limits, Output};
+use scenarios::catalogue::is_adversary;
 use std::hash::BuildHasher;
 use std::io;
 use std::path::PathBuf;
@@ -13,6 +14,10 @@ const MAX_OUTPUT: usize = 1 << 20;
 
 /// The maximum output of a run that returns a trace or a page, in bytes.
 const MAX_TRACE: usize = 1 << 28;
+
+/// An adversary gets this many times the time and the output of a script. If it ran out of time while
+/// it shrinks a violation of safety, the submission would escape the cap.
+const ADVERSARY_FACTOR: u32 = 5;
 
 /// A run's output is cut after this many bytes before it is shown.
 const MAX_SHOWN: usize = 4_000;
@@ -45,13 +50,18 @@ impl JudgeProcess {
     /// # Errors
     /// If the program can't be started, which isn't the submission's fault.
     pub fn run(&self, scenario: &str, seed: u64, task: Task) -> io::Result<RunOutput> {
-        let max_output = if task == Task::Verdict { MAX_OUTPUT } else { MAX_TRACE };
+        let times = if is_adversary(scenario) { ADVERSARY_FACTOR } else { 1 };
+        let Limits { cpu, real, memory } = self.limits;
+        let limits =
+            Limits { cpu: cpu.saturating_mul(times), real: real.saturating_mul(times), memory };
+        let max_output =
+            if task == Task::Verdict { MAX_OUTPUT * times as usize } else { MAX_TRACE };
         let (scenario, threads, secret) = (scenario.to_string(), self.threads, secret());
         let request = Request { secret, scenario, seed, task, threads };
-        let mut command = child::limited(&self.program, self.limits);
+        let mut command = child::limited(&self.program, limits);
         command.current_dir(&self.folder).env_clear();
         let input = serde_json::to_vec(&request)?;
-        let output = child::communicate(command, &input, self.limits, max_output, true)?;
+        let output = child::communicate(command, &input, limits, max_output, true)?;
         read_output(&output, &request.secret)
     }
 }

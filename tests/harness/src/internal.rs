@@ -4,7 +4,7 @@
 //! | user | what it needs |
 //! |---|---|
 //! | `playground` | [`clients`], to drive clients without a script |
-//! | `scenarios` | [`add_note`], [`UNDECIDED`], [`reference`](mod@reference), and the methods in `gateway_cluster/changes.rs` |
+//! | `scenarios` | [`add_note`], [`UNDECIDED`], [`will_stop`], [`reference`](mod@reference), and the methods in `gateway_cluster/changes.rs` |
 //! | `scenarios`, with the feature `lab2` | `ManualCluster` |
 //! | `lab`, with the feature `play` | `ManualCluster`, and its `Listener` |
 
@@ -12,6 +12,7 @@ pub use crate::failure::UNDECIDED;
 #[cfg(feature = "lab2")]
 pub use crate::raft_cluster::manual::{Action, Listener, ManualCluster, Sent};
 
+use crate::simulation::progress::ProgressCounter;
 use labrpc::Record;
 use raft::Index;
 use std::any::Any;
@@ -22,6 +23,11 @@ pub fn add_note(trace: &mut Vec<Record>, note: Record) {
     if at > 0 {
         trace.insert(at, note);
     }
+}
+
+/// Returns whether a run with this counter is stopped where an earlier run has hung.
+pub fn will_stop(progress: &ProgressCounter) -> bool {
+    progress.stop.is_some()
 }
 
 /// The replica in a server of this workspace's store, which labs don't compile.

@@ -286,7 +286,11 @@ fn run_boxed<C: Testbed>(
         let lab = Script::on(testbed());
         prepare(lab.cluster_mut().simulation_mut(), scenario, options);
         started = Some(lab.clone());
-        lab.run(script)
+        lab.run(|lab| {
+            let script = script(lab.clone());
+            // Only the script can skip a run. The code under test can throw any failure.
+            async move { script.await.or_else(|failure| lab.skip(failure)) }
+        })
     };
     let (mut outcome, backtrace) = if options.trace.is_on() {
         catch_panic_with_calls(run)
@@ -300,13 +304,8 @@ fn run_boxed<C: Testbed>(
     if let Some(script) = started {
         let testbed = script.cluster();
         let checked = ThreadTime::now();
-        if let Err(failure) = &outcome
-            && let Some(reason) = Skipped::NAMES.iter().find(|it| **it == failure.property)
-        {
+        if let Some(reason) = script.skipped() {
             report.events.insert(reason, 1);
-            outcome = Ok(());
-        } else if outcome.is_ok() && !script.is_reached() {
-            report.events.insert(Skipped::NotReached.name(), 1);
         }
         outcome = match outcome {
             Ok(()) => testbed.check_histories().and_then(|()| testbed.simulation().check_views()),

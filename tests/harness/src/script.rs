@@ -10,7 +10,7 @@ mod executor;
 pub use executor::{Advance, Executor, Signal, Sleep, Task, Until};
 
 use crate::node::Node;
-use crate::property::NoProgress;
+use crate::property::{NoProgress, Skipped};
 use crate::run::Testbed;
 use crate::simulation::{Replica, Simulation, StopReason};
 use crate::{Failure, Outcome};
@@ -31,7 +31,7 @@ use std::time::Duration;
 pub struct Script<C> {
     testbed: Rc<RefCell<C>>,
     executor: Executor,
-    is_reached: Rc<Cell<bool>>,
+    skipped: Rc<Cell<Option<&'static str>>>,
 }
 
 impl<C> Clone for Script<C> {
@@ -39,7 +39,7 @@ impl<C> Clone for Script<C> {
         Self {
             testbed: Rc::clone(&self.testbed),
             executor: self.executor.clone(),
-            is_reached: Rc::clone(&self.is_reached),
+            skipped: Rc::clone(&self.skipped),
         }
     }
 }
@@ -69,7 +69,7 @@ impl<C: Testbed> Script<C> {
         Self {
             testbed: Rc::new(RefCell::new(testbed)),
             executor: Executor::default(),
-            is_reached: Rc::new(Cell::new(true)),
+            skipped: Rc::default(),
         }
     }
 
@@ -127,13 +127,19 @@ impl<C: Testbed> Script<C> {
     /// [skipped](crate::run::Report::skipped). Added in version 0.7.0.
     pub fn note_reached(&self, is_reached: bool) {
         if !is_reached {
-            self.is_reached.set(false);
+            self.skipped.set(Some(Skipped::NotReached.name()));
         }
     }
 
-    /// Returns whether the script has reached all situations that it has noted.
-    pub(crate) fn is_reached(&self) -> bool {
-        self.is_reached.get()
+    /// Notes why the script has ended if that is a reason to skip the run, or returns the failure.
+    pub(crate) fn skip(&self, failure: Failure) -> Outcome {
+        let reason = Skipped::NAMES.iter().find(|it| **it == failure.property);
+        self.skipped.set(Some(reason.ok_or(failure)?));
+        Ok(())
+    }
+
+    pub(crate) fn skipped(&self) -> Option<&'static str> {
+        self.skipped.get()
     }
 
     // ---- time and tasks ----------------------------------------------------------------------

@@ -24,27 +24,31 @@ mod step;
 mod story;
 mod tap;
 
-use crate::suites::Scenario;
 use executor::Executor;
-use harness::internal::UNDECIDED;
-use harness::property::{FailureKind, Rule};
+use harness::internal::{UNDECIDED, will_stop};
+use harness::property::{FailureKind, NoProgress, Rule, Skipped};
 use harness::run::{Options, Report, Testbed, run_script};
+use harness::scenario::Scenario;
 use harness::script::Script;
 use harness::{ENDLESS, NOT_WRITTEN, Outcome};
-use labrpc::Rng;
+use labrpc::{Rng, Trace};
 use load::{Load, Values};
 use moves::Mover;
 use service::Subject;
 use std::rc::Rc;
-use std::time::Duration;
 use step::Numbered;
 use story::Story;
 
 /// After this many failures that aren't unsafe, the search for an unsafe one ends.
 const MAX_FAILURES: usize = 5;
 
-/// Shrinking ends after this many steps of the simulator, which take a few seconds.
-const SHRINK_STEPS: u64 = 600_000;
+/// This many runs of a seed may have a history that takes too long to check.
+const MAX_UNDECIDED: usize = 2;
+
+/// The search and the shrinking end after this many steps of the simulator, which take a few
+/// seconds. The reference solutions need a tenth of the search's steps.
+const SEARCH_STEPS: u64 = 1_500_000;
+const SHRINK_STEPS: u64 = 500_000;
 
 /// Makes a single run. It is the script of the scenario, for which [`run`] makes many.
 pub async fn one_run<C: Testbed>(lab: Script<C>, subject: Subject<C>) -> Outcome {
@@ -77,7 +81,8 @@ async fn script<C: Testbed>(
     executor.finish().await
 }
 
-/// Makes all runs of one seed.
+/// Makes all runs of one seed. Returns the report of a shrunk failure, or else the sums of all runs
+/// with the trace of the last.
 pub fn run<C: Testbed>(
     scenario: Scenario,
     subject: Subject<C>,
@@ -85,7 +90,7 @@ pub fn run<C: Testbed>(
     seed: u64,
     options: &Options,
 ) -> Report {
-    let run = |seed, steps| {
+    let run = |seed, steps, options: &Options| {
         let load = Rc::new(Load::draw(seed, subject.max_raft_states));
         let cluster = Scenario { max_raft_state: load.max_raft_state, ..scenario };
         let testbed = || C::of_scenario(implementation, &cluster, seed, options);
@@ -95,7 +100,33 @@ pub fn run<C: Testbed>(
         });
         Run { report, story }
     };
-    run_many(Report::empty(scenario, seed), subject.runs, &run)
+    // Only the run that is shown needs a trace. But a run that hangs can't be repeated.
+    let mut untraced = options.clone();
+    if !options.progress.as_ref().is_some_and(will_stop) {
+        (untraced.trace, untraced.record_states) = (Trace::off(), false);
+    }
+    let runner = |seed, steps| run(seed, steps, &untraced);
+    let mut sums = Report::empty(scenario, seed);
+    let mut shown = search(&mut sums, subject.runs, &runner);
+    if shown.property().is_some() {
+        shown = shrink(&mut sums, shown, &runner);
+    }
+    if (options.trace.is_on() || options.record_states) && shown.property() != Some(ENDLESS) {
+        let traced = run(shown.report.seed, Some(shown.story.steps()), options);
+        if traced.property() == shown.property() {
+            shown = traced;
+        }
+    }
+    let Run { mut report, story } = shown;
+    if report.outcome.is_err() {
+        story.add_to(&mut report);
+        Report { seed, cpu: sums.cpu, ..report }
+    } else if options.record_states {
+        // A page has the figures of the run that it shows.
+        Report { seed, fingerprint: sums.fingerprint, ..report }
+    } else {
+        Report { trace: report.trace, history: report.history, ..sums }
+    }
 }
 
 /// Makes a run with a seed, and with these steps or random ones.
@@ -113,68 +144,57 @@ impl Run {
 
     /// Returns whether further runs would hang, or could show nothing new.
     fn is_final(&self) -> bool {
-        matches!(self.property(), Some(ENDLESS | NOT_WRITTEN))
+        let finals = [ENDLESS, NoProgress::StepLimit.name(), NOT_WRITTEN];
+        self.property().is_some_and(|it| finals.contains(&it))
     }
 }
 
-/// Returns the report of a shrunk failure, or else the sums of all runs with the last one's trace.
-fn run_many(mut sums: Report, runs: u64, runner: Runner<'_>) -> Report {
+/// Makes random runs. Returns an unsafe one, or else the first that fails, or else the last.
+fn search(sums: &mut Report, runs: u64, runner: Runner<'_>) -> Run {
     let mut seeds = Rng::stream(sums.seed, [12, 2, 0]);
-    let mut failed = Vec::new();
+    let (mut failed, mut passed, mut undecided) = (Vec::new(), None, 0);
     for _ in 0..runs {
-        let run = runner(seeds.next_u64(), None);
-        if run.property() == Some(UNDECIDED) {
-            continue;
+        let mut run = runner(seeds.next_u64(), None);
+        add(sums, &run.report);
+        if run.property() == Some(UNDECIDED) && undecided < MAX_UNDECIDED {
+            undecided += 1;
+            run.report.outcome = Ok(());
         }
-        let Some(property) = run.property() else {
-            sums = add(&sums, run.report);
-            continue;
-        };
-        sums.cpu += run.report.cpu;
-        // A failure of another kind must not hide an unsafe one, which costs more points.
-        if run.is_final() || FailureKind::of(property) == FailureKind::Unsafe {
-            failed = vec![run];
-            break;
+        match &run.report.outcome {
+            Ok(()) => passed = Some(run),
+            Err(failure) if failure.kind() == FailureKind::Unsafe || run.is_final() => return run,
+            Err(_) => failed.push(run),
         }
-        failed.push(run);
-        if failed.len() == MAX_FAILURES {
+        if failed.len() == MAX_FAILURES || sums.totals.steps > SEARCH_STEPS {
+            sums.events.insert(Skipped::NotReached.name(), 1);
             break;
         }
     }
-    let Some(first) = failed.into_iter().next() else { return sums };
-    let Run { mut report, story } = shrink(first, runner);
-    story.add_to(&mut report);
-    Report { seed: sums.seed, cpu: sums.cpu + report.cpu, ..report }
+    failed.into_iter().next().or(passed).expect("each lab has some runs")
 }
 
-/// Adds the figures of earlier runs to those of a run.
-fn add(sums: &Report, mut run: Report) -> Report {
-    run.seed = sums.seed;
-    run.fingerprint ^= sums.fingerprint.rotate_left(7);
-    run.cpu += sums.cpu;
-    run.checking += sums.checking;
-    run.commands += sums.commands;
-    run.operations += sums.operations;
-    run.totals.steps += sums.totals.steps;
-    run.totals.rpcs += sums.totals.rpcs;
-    run.totals.bytes += sums.totals.bytes;
-    run.totals.delivered += sums.totals.delivered;
-    run.totals.dropped += sums.totals.dropped;
-    run.totals.crashes += sums.totals.crashes;
-    // A page shows the last run, and ends with it.
-    if run.states.is_none() {
-        run.simulated += sums.simulated;
+fn add(sums: &mut Report, run: &Report) {
+    sums.fingerprint = sums.fingerprint.rotate_left(7) ^ run.fingerprint;
+    sums.simulated += run.simulated;
+    sums.cpu += run.cpu;
+    sums.checking += run.checking;
+    sums.commands += run.commands;
+    sums.operations += run.operations;
+    sums.totals.steps += run.totals.steps;
+    sums.totals.rpcs += run.totals.rpcs;
+    sums.totals.bytes += run.totals.bytes;
+    sums.totals.delivered += run.totals.delivered;
+    sums.totals.dropped += run.totals.dropped;
+    sums.totals.crashes += run.totals.crashes;
+    for (event, times) in &run.events {
+        *sums.events.entry(event).or_default() += times;
     }
-    for (event, times) in &sums.events {
-        *run.events.entry(event).or_default() += times;
-    }
-    run
 }
 
 /// Leaves out steps for as long as the run violates the same property: first many in a row, and
-/// in the end single ones. The result has the CPU time of all attempts.
-fn shrink(mut best: Run, runner: Runner<'_>) -> Run {
-    let (mut work, mut cpu) = (0, Duration::ZERO);
+/// in the end single ones.
+fn shrink(sums: &mut Report, mut best: Run, runner: Runner<'_>) -> Run {
+    let mut work = 0;
     for length in [32, 16, 8, 4, 2, 1, 3, 2, 1, 1] {
         // Later steps go first, because that doesn't change what the earlier ones do.
         let mut end = usize::MAX;
@@ -189,12 +209,11 @@ fn shrink(mut best: Run, runner: Runner<'_>) -> Run {
             end = start;
             let run = runner(best.report.seed, Some(steps));
             work += run.report.totals.steps;
-            cpu += run.report.cpu;
+            sums.cpu += run.report.cpu;
             if run.property() == best.property() || run.property() == Some(ENDLESS) {
                 best = run;
             }
         }
     }
-    best.report.cpu = cpu;
     best
 }

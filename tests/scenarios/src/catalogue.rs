@@ -76,7 +76,7 @@ impl Case {
         if !self.is_graded || is_endless {
             return first;
         }
-        if self.is_adversary() && first.outcome.is_ok() {
+        if is_adversary(self.name()) && first.outcome.is_ok() {
             return first;
         }
         let options = Options { trace: Trace::off(), record_states: false, ..options };
@@ -94,10 +94,6 @@ impl Case {
         let facts = "two runs with this seed differ. Usual causes are the order of a `HashMap` (use a \
                      `BTreeMap`) and the system's clock (use `cx.now`)";
         Report { outcome: Err(Failure::new(NOT_DETERMINISTIC, facts)), ..first }
-    }
-
-    fn is_adversary(&self) -> bool {
-        self.name().starts_with("adversary_")
     }
 
     fn options(&self, options: &Options) -> Options {
@@ -143,6 +139,12 @@ const EXTRA_PARTS: [(&str, &str); 3] = [
 pub fn base_of(part: &str) -> &str {
     let is_extra = EXTRA_PARTS.iter().any(|(name, _)| *name == part);
     if is_extra { part.trim_end_matches('x') } else { part }
+}
+
+/// Returns whether a scenario is a lab's adversary, which makes many short runs with each seed.
+/// Added in version 0.7.0.
+pub fn is_adversary(scenario: &str) -> bool {
+    scenario.starts_with("adversary_")
 }
 
 /// Returns the title of a part, or `None` if there is no such part.

@@ -14,7 +14,7 @@
 //! [written](FuzzCase::to_json) to a file and edited. If the run fails, the case can be
 //! [shrunk](shrink::shrink) to a smaller one that still fails.
 
-pub(crate) mod draw;
+mod draw;
 pub mod events;
 #[cfg(feature = "reference")]
 mod groups;

@@ -23,6 +23,7 @@ pub mod fuzz;
 pub mod internal;
 pub mod load;
 pub mod points;
+mod random;
 pub mod scale;
 #[cfg(any(feature = "lab3", feature = "lab4a"))]
 mod search;

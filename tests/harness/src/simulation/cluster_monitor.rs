@@ -233,9 +233,7 @@ impl ClusterMonitor {
             server.applied = record.id.index;
         }
         server.last = Some((life, status));
-        if self.tolerated != Some(Rule::StateSize.name()) {
-            self.check_state_size(disk, id, index)?;
-        }
+        self.check_state_size(disk, id, index)?;
         // In other steps, what a correct view shows doesn't change.
         let may_change = before.is_none_or(|(_, it)| it != status) || disk.writes().count > 0;
         if may_change
@@ -293,7 +291,7 @@ impl ClusterMonitor {
         let applied = log.start..self.applied(index).get().max(log.start);
         let others: usize = (applied.end..log.end).map(|index| disk.record(index).len()).sum();
         let (bytes, entries) = (total - others, applied.end - applied.start);
-        if bytes <= limit {
+        if bytes <= limit || self.tolerated == Some(Rule::StateSize.name()) {
             return Ok(());
         }
         let (max_bytes, max_entries) = (SLACK * limit, SLACK * limit / LAB_ENTRY_BYTES);

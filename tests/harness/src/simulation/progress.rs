@@ -51,7 +51,7 @@ const ENDED: u64 = 1 << 63;
 #[derive(Clone, Debug, Default)]
 pub struct ProgressCounter {
     calls: Arc<AtomicU64>,
-    stop: Option<Position>,
+    pub(crate) stop: Option<Position>,
 }
 
 impl ProgressCounter {

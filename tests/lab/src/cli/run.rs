@@ -74,8 +74,7 @@ pub fn run(
     let is_of_student = !catalogue.is_reference() && !is_textbook(catalogue);
     let mut grade = Grade::new(arguments.mode.graded && is_of_student);
     let mut parts = PartTable::new(arguments.numbering.year);
-    let mut first_failure = None;
-    let mut skips = String::new();
+    let (mut replay, mut skips) = (None, String::new());
     let progress = Progress::new(plan.runs(), console.progress);
     let finished = |case: &Case, runs: Vec<Report>| {
         scenarios += 1;
@@ -89,7 +88,7 @@ pub fn run(
         }
         parts.add(&case.scenario, sum.runs, sum.failed);
         if let Some(run) = runs.iter().find(|run| run.outcome.is_err()) {
-            first_failure.get_or_insert((case.name(), run.seed));
+            replay.get_or_insert_with(|| catalogue.replay_command(case.name(), run.seed));
             // The description of the failure repeats this run.
             total.add_cost(run);
         }
@@ -107,39 +106,26 @@ pub fn run(
     }
     let elapsed = start.elapsed();
 
-    if !skips.is_empty() {
-        write!(console.out, "\n{skips}")?;
-    }
-    for failure in &failures {
-        write!(console.out, "\n{failure}")?;
+    for text in [&skips].into_iter().chain(&failures).filter(|text| !text.is_empty()) {
+        write!(console.out, "\n{text}")?;
     }
     if let Some(json) = json {
         json.finish()?;
     }
     let summary = total.summary(scenarios, failures.len());
     let figures = total.figures(plan.seeds_per_case(), elapsed);
-    if parts.has_several_parts() {
-        writeln!(console.out, "\n{figures}\n\n{parts}\n{summary}")?;
-        if let Some((name, seed)) = first_failure {
-            let replay = catalogue.replay_command(name, seed);
-            writeln!(
-                console.out,
-                "Each failure is described above. To replay the first:\n  {replay}"
-            )?;
-        }
-    } else {
-        writeln!(console.out, "\n{summary}\n{figures}")?;
-    }
+    print_end(&parts, &summary, &figures, replay, console)?;
     if total.runs < plan.runs() && !arguments.fail_fast {
         let skipped = count((plan.runs() - total.runs) as usize, "run");
         writeln!(console.out, "{skipped} skipped after the endless loop")?;
     }
-    if arguments.mode.graded && caller == Caller::Main {
+    let is_graded = arguments.mode.graded && total.runs == plan.runs();
+    if is_graded && caller == Caller::Main {
         console.out.flush()?;
         grade.broken_rules = admission::broken_rules(console);
     }
     let is_well = total.failed == 0 && grade.broken_rules.is_empty();
-    if arguments.mode.graded && total.runs == plan.runs() {
+    if is_graded {
         write!(console.out, "{grade}")?;
     }
     write!(console.out, "{objection}")?;
@@ -147,6 +133,24 @@ pub fn run(
         print_hint(catalogue, arguments, console)?;
     }
     Ok(if is_well { WELL } else { FAILED })
+}
+
+/// Prints the sums. `replay` is the command for the first failure.
+fn print_end(
+    parts: &PartTable,
+    summary: &str,
+    figures: &str,
+    replay: Option<String>,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    if !parts.has_several_parts() {
+        return Ok(writeln!(console.out, "\n{summary}\n{figures}")?);
+    }
+    writeln!(console.out, "\n{figures}\n\n{parts}\n{summary}")?;
+    if let Some(replay) = replay {
+        writeln!(console.out, "Each failure is described above. To replay the first:\n  {replay}")?;
+    }
+    Ok(())
 }
 
 fn print_head(plan: &Plan<'_>, name_width: usize, console: &mut Console<'_>) -> Result<(), Stop> {

@@ -69,7 +69,7 @@ pub fn search(
         writeln!(console.out, "  with {with}: {} of {} pass", thousands(made), thousands(all))?;
         if made < all {
             writeln!(console.out, "The other runs weren't made. Raise --runs to make them.")?;
-            return Ok(WELL);
+            return if depth > 1 { search.run_adversary(console) } else { Ok(WELL) };
         }
         budget -= level.len();
         all = 0;
@@ -79,7 +79,11 @@ pub fn search(
             level.extend(children.into_iter().take(budget - level.len()));
         }
     }
-    search.run_adversary(console)
+    let status = search.run_adversary(console)?;
+    if status == WELL {
+        writeln!(console.out, "No failure. Try more --deviations, or more --seeds.")?;
+    }
+    Ok(status)
 }
 
 /// Returns the system that the arguments name, or the only one. `textbook` defaults to lab 3.
@@ -170,7 +174,6 @@ impl Search<'_> {
             self.run_until_failure(seeds as usize, Box::new(run_at), console.progress)?.len();
         if passed == seeds as usize {
             writeln!(console.out, "  {name}: {seeds} of {} pass", count(passed, "seed"))?;
-            writeln!(console.out, "No failure. Try more --deviations, or more --seeds.")?;
             return Ok(WELL);
         }
         let seed = first.wrapping_add(passed as u64);

@@ -5,7 +5,6 @@ use super::service::{Caller, Layout, Service};
 use super::step::{LinkState, Links, Numbered, Speed, Step, names};
 use super::story::Story;
 use super::tap::{MessageId, Observer, Sent, Tap};
-use crate::suites::sessions::target::STOPPED;
 use harness::node::Node;
 use harness::property::NoProgress;
 use harness::run::Testbed;
@@ -75,7 +74,7 @@ impl<C: Testbed> Executor<C> {
 
     /// Ends all faults. Then all operations must end, and a new client reads each key.
     pub async fn finish(mut self) -> Outcome {
-        self.tell("all faults end".to_string());
+        self.tell("from here on, there is no fault".to_string());
         self.lab.end_faults(Network::reliable());
         self.await_all().await?;
         self.callers[0] = self.service.client();
@@ -166,7 +165,7 @@ impl<C: Testbed> Executor<C> {
             }
             Step::Clock { node, speed } => {
                 let (ppm, text) = match speed {
-                    Speed::Stopped => (STOPPED, "nearly stops, so its timers don't fire".into()),
+                    Speed::Stopped => (-999_000, "nearly stops, so its timers don't fire".into()),
                     Speed::Normal => (0, "runs normally".into()),
                     Speed::Times(it) => ((it - 1) * 1_000_000, format!("runs {it} times as fast")),
                 };
@@ -295,9 +294,9 @@ impl<C: Testbed> Executor<C> {
             for (from, to) in links.pairs() {
                 self.late.append(&mut world.take_held(from, to));
                 if state == LinkState::Holding {
-                    world.clog(from, to)
+                    world.clog(from, to);
                 } else {
-                    world.unclog(from, to)
+                    world.unclog(from, to);
                 }
                 if state == LinkState::Cut { world.cut(from, to) } else { world.mend(from, to) }
             }

@@ -1,6 +1,6 @@
 //! What the clients of a run ask for.
 
-use crate::fuzz::draw::{any_scale, pick};
+use crate::random::{any_scale, pick};
 use labrpc::Rng;
 
 /// Keys that are easy to confuse, or to lose in a home-made encoding.

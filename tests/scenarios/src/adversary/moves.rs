@@ -8,7 +8,7 @@ use super::executor::{CLIENTS, Executor};
 use super::load::Kind;
 use super::step::{LinkState, Links, Speed, Step};
 use super::tap::Sent;
-use crate::fuzz::draw::{any_scale, pick};
+use crate::random::{any_scale, pick};
 use harness::run::Testbed;
 use kvsrv::Pending;
 use labrpc::{NodeId, Rng, SimTime};

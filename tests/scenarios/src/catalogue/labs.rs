@@ -3,7 +3,7 @@
 #[cfg(any(feature = "lab3", feature = "lab4a", feature = "rsm", feature = "moves"))]
 mod adversary {
     use crate::adversary::{self, service::Subject};
-    use crate::catalogue::Catalogue;
+    use crate::catalogue::{Catalogue, is_adversary};
     use harness::run::Testbed;
     use std::sync::Arc;
 
@@ -16,7 +16,7 @@ mod adversary {
         ) -> Self {
             for case in &mut self.cases {
                 let scenario = case.scenario;
-                if case.is_adversary() {
+                if is_adversary(scenario.name) {
                     case.runner = Arc::new(move |seed, options| {
                         adversary::run(scenario, subject, solution, seed, options)
                     });

@@ -16,6 +16,7 @@
 //!   mixes levels.
 
 use super::{FuzzCase, System};
+use crate::random::{any_scale, pick};
 use kvraft::rsm::Reads;
 use labrpc::{Chance, Fault, FaultKind, FaultSchedule, Network, NodeId, Plan, Rng, SimTime};
 use std::ops::Range;
@@ -229,20 +230,7 @@ pub(super) fn draw_crash_notice(rng: &mut Rng) -> Option<(SimTime, Fault)> {
     rng.chance(1, 2).then_some((SimTime::ZERO, Fault::CrashNotice { after }))
 }
 
-pub(crate) fn pick<T: Clone>(rng: &mut Rng, of: &[T]) -> T {
-    rng.pick(of).expect("the list isn't empty").clone()
-}
-
 /// Picks each kind with probability 1/2, because some bugs appear only when other faults are off.
 pub(super) fn some_of(rng: &mut Rng, kinds: &[FaultKind]) -> Vec<FaultKind> {
     kinds.iter().copied().filter(|_| rng.chance(1, 2)).collect()
-}
-
-/// Draws a number on a logarithmic scale: 10 to 20 is as likely as 100 to 200.
-pub(crate) fn any_scale(rng: &mut Rng, range: Range<u64>) -> u64 {
-    let doublings = (range.end / range.start).ilog2();
-    let scale = 1 << rng.below(u64::from(doublings) + 1);
-    rng.between(
-        range.start * scale..(range.start * scale * 2).min(range.end).max(range.start * scale + 1),
-    )
 }

@@ -1,9 +1,10 @@
 //! Fuzzing of the real server with several groups: a person gives random orders while faults occur.
 
-use super::draw::{LINK_FAULTS, any_scale, draw_crash_notice, pick, some_of};
+use super::draw::{LINK_FAULTS, draw_crash_notice, some_of};
 use super::phases::{recover, run_case};
 use super::server::{draw_losses, lose_disk, max_drift_ppm};
 use super::{AnyCase, FuzzCase, Subject};
+use crate::random::{any_scale, pick};
 use harness::Outcome;
 use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings, Workload};
 use harness::run::{Options, Report};

@@ -3,10 +3,11 @@
 #[cfg(feature = "moves")]
 mod controllers;
 
-use super::draw::{any_scale, pick, some_of};
+use super::draw::some_of;
 use super::events::{self, Event};
 use super::phases::{run_case, run_phases};
 use super::{FuzzCase, Subject, System};
+use crate::random::{any_scale, pick};
 use crate::suites::kvsrv::appends::use_keys;
 use crate::suites::kvsrv::load::{Holder, Pace, compete, keys, use_lock};
 use harness::Outcome;

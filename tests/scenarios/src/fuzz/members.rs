@@ -3,9 +3,9 @@
 //! The servers of a case are *addresses*: a fault hits the latest server there. The first ones have the founders. A removed server goes
 //! on running until its address is needed. The operator's changes come from the seed.
 
-use super::draw::{any_scale, pick};
 use super::phases::run_case;
 use super::{AnyCase, FuzzCase, Subject, server};
+use crate::random::{any_scale, pick};
 use crate::suites::part_server::{may_vote, members::voters, replace_disk};
 use harness::gateway_cluster::GatewayLab;
 use harness::run::{Options, Report};

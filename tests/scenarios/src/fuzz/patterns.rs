@@ -1,7 +1,7 @@
 //! Sequences of faults that independent random faults rarely form.
 
 use super::FuzzCase;
-use super::draw::any_scale;
+use crate::random::any_scale;
 use labrpc::{Fault, NodeId, Rng, SimTime};
 use std::time::Duration;
 

@@ -3,9 +3,10 @@
 //! A [`Fault::LoseDisk`] destroys the whole disk or only the server's snapshot, and the next start finds a new disk. So
 //! the server takes part again, and must get its state from the others.
 
-use super::draw::{any_scale, draw_crash_notice, pick, some_of};
+use super::draw::{draw_crash_notice, some_of};
 use super::phases::{recover, run_case, wait_until};
 use super::{AnyCase, FuzzCase, Subject};
+use crate::random::{any_scale, pick};
 use crate::suites::part_server::{may_vote, replace_disk};
 use harness::gateway_cluster::{GatewayCluster, GatewayLab, Workload};
 use harness::run::{Options, Report, Testbed};

@@ -1,7 +1,7 @@
 //! Slow and hanging disks, for servers that take steps during syncs.
 
 use super::FuzzCase;
-use super::draw::{any_scale, pick};
+use crate::random::{any_scale, pick};
 use labrpc::{CrashPoint, Fault, Plan, Rng, SimTime, random_sync_time};
 use std::time::Duration;
 

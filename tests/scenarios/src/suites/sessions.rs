@@ -4,7 +4,7 @@
 pub(super) mod crashes;
 pub(super) mod lost_entries;
 pub(super) mod repeats;
-pub(crate) mod target;
+pub(super) mod target;
 
 use super::background::set_links;
 use harness::kv_cluster::{Client, KvTestbed};

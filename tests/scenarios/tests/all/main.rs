@@ -1,5 +1,6 @@
 //! Tests of the scenarios and of fuzzing, with the reference implementation.
 
+mod adversary;
 mod catalogue;
 mod checks;
 mod fairness;

@@ -6,7 +6,7 @@ use crate::adversary::load::Kind;
 use crate::adversary::step::LinkState::{Cut, Holding, Open};
 use crate::adversary::step::{Links, Speed, Step};
 use crate::adversary::tap::Sent;
-use crate::fuzz::draw::pick;
+use crate::random::pick;
 use harness::run::Testbed;
 
 /// What happens while a message of a change is held back.

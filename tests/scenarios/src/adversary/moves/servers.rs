@@ -4,7 +4,7 @@ use super::{Mover, REPLY_MS};
 use crate::adversary::load::Kind;
 use crate::adversary::step::LinkState::{Cut, Holding, Open};
 use crate::adversary::step::{Links, Speed, Step};
-use crate::fuzz::draw::pick;
+use crate::random::pick;
 use harness::run::Testbed;
 use labrpc::NodeId;
 

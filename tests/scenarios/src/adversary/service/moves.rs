@@ -3,7 +3,7 @@
 use super::replicas::Store;
 use super::{Call, Caller, Layout, Service, Subject};
 use crate::adversary::load::Request;
-use crate::fuzz::draw::pick;
+use crate::random::pick;
 use harness::kvsrv_cluster::{ControllerHandle, KvsrvCluster};
 use harness::property::{Rule, Unsafe};
 use harness::{Outcome, ensure};

@@ -2,7 +2,7 @@
 
 use super::{Call, Caller, Layout, Service, Subject, kv};
 use crate::adversary::load::{Load, Request};
-use crate::fuzz::draw::pick;
+use crate::random::pick;
 use harness::Outcome;
 use harness::shard_cluster::{Admin, ShardCluster, ShardLab};
 use kvsrv::Pending;
@@ -81,7 +81,7 @@ async fn change(lab: ShardLab, admin: Admin, shard: Shard, mut rng: Rng) -> Outc
         }
         let reply = lab.ask(admin, Op::Move { shard, gid }).await;
         let which = if joins { ", which joins first" } else { "" };
-        return Ok(format!("moves it to {gid}{which}: {reply:?}"));
+        return Ok(format!("asks to move it to {gid}{which}: {reply:?}"));
     }
     let mut gids: Vec<Gid> = config.groups.into_keys().collect();
     if rng.chance(1, 2) {

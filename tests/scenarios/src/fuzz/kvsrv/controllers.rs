@@ -1,8 +1,8 @@
 //! The random controllers of the lab `moves`.
 
 use super::spawn;
-use crate::fuzz::draw::pick;
 use crate::fuzz::phases::pause;
+use crate::random::pick;
 use crate::suites::kvsrv::sharded::try_change;
 use harness::Outcome;
 use harness::kvsrv_cluster::KvsrvLab;

@@ -32,10 +32,10 @@ pub async fn wait_for_retry(
         }
     }
     let facts = format!(
-        "client {} ({}) has repeated its append for {RETRY_MS} ms, and leader n{leader} \
+        "client {} has repeated its append for {RETRY_MS} ms, and leader n{leader} \
          {what}. Likely cause: the server has proposed this request in an earlier term, has lost \
          that entry, and doesn't propose it again",
-        client.number, client.id
+        client.id
     );
     Err(Failure { event, nanos, ..Failure::new(NoProgress::RetryServed, facts) })
 }
