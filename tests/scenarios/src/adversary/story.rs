@@ -78,7 +78,7 @@ impl Story {
                 break;
             }
             // A failure abbreviates the padding of values.
-            let mut detail = Failure::new("", &line.text).facts;
+            let mut detail = Failure::new(&*failure.property, &line.text).facts;
             if let Some((end, _)) = detail.char_indices().nth(MAX_CHARS) {
                 detail.replace_range(end.., " ...");
             }

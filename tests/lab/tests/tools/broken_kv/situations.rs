@@ -30,7 +30,7 @@ fn costs_all_points(bug: Bug, scenario: &str, property: &str) {
     let mut failures = 0;
     for seed in 0..DEFAULT_TEST_SEEDS {
         let Err(failure) = case.run(seed, &Options::default()).outcome else { continue };
-        assert_eq!(failure.kind(), FailureKind::Unsafe, "{bug:?}, seed {seed}: {failure}");
+        assert_eq!(failure.kind(), FailureKind::of(property), "{bug:?}, seed {seed}: {failure}");
         assert_contains(&failure.to_string(), &[&format!("{property}: "), "Likely cause: "]);
         failures += 1;
         if failures == 2 {
