@@ -83,11 +83,15 @@ impl SandboxedBuild {
     /// Returns a dependency on a package of this workspace.
     fn real(&self, package: &str) -> Value {
         let folder = if package == "lab" { "tests/lab" } else { package };
-        // One build serves all labs, so it has the scenarios of all, and the solutions that any of them builds on.
-        let labs = AnyLab::all().map(AnyLab::package);
-        // Submissions see the store only in lab 4B, and only with the reference master.
-        let store = (!self.withheld.contains(&"lab4a")).then_some("store");
-        let features: Vec<&str> = labs.chain(store).filter(|_| package == "lab").collect();
+        let mut features = Vec::new();
+        if package == "lab" {
+            // One build serves all labs, so it has all their scenarios and earlier solutions.
+            features.extend(AnyLab::all().map(AnyLab::package));
+            // Submissions see the store only in lab 4B, and only with the reference master.
+            if !self.withheld.contains(&"lab4a") {
+                features.push("store");
+            }
+        }
         let has_all_solutions = self.allowed.contains(&Allow::Reference);
         json!({ "path": self.root.join(folder), "default-features": has_all_solutions, "features": features })
     }
