@@ -5,7 +5,7 @@
 
 use super::mistakes::{
     DELETE_BEFORE_INSTALL, MAYBE_LOSES_CLAIM, MAYBE_WINS_CLAIM, PUBLISH_REREADS_VERSION,
-    SILENT_OWNER_IS_EMPTY,
+    RECOVER_DOES_NOTHING, SILENT_OWNER_IS_EMPTY,
 };
 use crate::rsm::clerk::{Caller, Doubts, PAUSE};
 use crate::rsm::store::Store;
@@ -122,7 +122,7 @@ impl shards::Controller for Controller {
         let (old, version) = read(&self.configs, CURRENT).await;
         let (new, _) = read(&self.configs, NEXT).await;
         // A higher number belongs to a change that has begun after this call.
-        if new.num == old.num.next() {
+        if new.num == old.num.next() && !RECOVER_DOES_NOTHING.is_active() {
             self.complete(&old, &new, version).await;
         }
     }

@@ -17,6 +17,7 @@ pub const ALL: &[Mistake] = &[
     FROZEN_OBEYS_ANY_DELETE,
     DELETE_BEFORE_INSTALL,
     SNAPSHOT_IN_HASH_ORDER,
+    RECOVER_DOES_NOTHING,
 ];
 
 pub(super) const REPEATED_INSTALL_REPLACES: Mistake = Mistake {
@@ -104,5 +105,11 @@ pub(super) const SNAPSHOT_IN_HASH_ORDER: Mistake = Mistake {
     name: "moves_snapshot_in_hash_order",
     about: "A snapshot has the keys in the order of a `HashMap`, which differs between servers \
             and between runs.",
+    source: "docs/labs/moves.md",
+};
+
+pub(super) const RECOVER_DOES_NOTHING: Mistake = Mistake {
+    name: "moves_recover_does_nothing",
+    about: "A new controller doesn't complete the change of a crashed one, so shards stay frozen.",
     source: "docs/labs/moves.md",
 };

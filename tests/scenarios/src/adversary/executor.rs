@@ -18,6 +18,7 @@ use std::time::Duration;
 
 /// The number of clients. The callers after them change the configuration.
 pub const CLIENTS: usize = 5;
+const OPERATORS: usize = 3;
 
 /// How long a client may wait once all faults have ended.
 const RECOVERY_MS: u64 = 30_000;
@@ -56,7 +57,7 @@ impl<C: Testbed> Executor<C> {
     ) -> Outcome<Self> {
         let layout = service.layout();
         let mut callers: Vec<Caller> = (0..CLIENTS).map(|_| service.client()).collect();
-        callers.append(&mut service.operators());
+        callers.extend((0..OPERATORS).filter_map(|_| service.operator()));
         let mut parties = Vec::new();
         for (name, servers) in layout.groups.iter().chain(&layout.configurations) {
             story.introduce(name, servers);
@@ -76,6 +77,7 @@ impl<C: Testbed> Executor<C> {
     pub async fn finish(mut self) -> Outcome {
         self.tell("from here on, there is no fault".to_string());
         self.lab.end_faults(Network::reliable());
+        self.replace_crashed_operators();
         self.await_all().await?;
         self.callers[0] = self.service.client();
         self.read_keys().await?;
@@ -86,6 +88,17 @@ impl<C: Testbed> Executor<C> {
             self.read_keys().await?;
         }
         self.complete(self.service.check()).await
+    }
+
+    /// A crashed controller can leave shards frozen until another one recovers.
+    fn replace_crashed_operators(&mut self) {
+        for position in CLIENTS..self.callers.len() {
+            if !self.lab.is_up(self.callers[position].id) {
+                self.callers[position] = self.service.operator().expect("it has had operators");
+                self.tasks[position] = None;
+                self.call(position, Request { kind: Kind::Change, key: 0, number: 0 });
+            }
+        }
     }
 
     async fn read_keys(&mut self) -> Outcome {
@@ -176,6 +189,10 @@ impl<C: Testbed> Executor<C> {
             Step::Tear { server, writes } => {
                 self.tell(format!("{server} will crash in a step, after {writes} of its writes"));
                 self.lab.world(|world| world.crash(server, CrashPoint::AfterWrites(writes)));
+            }
+            Step::Kill(node) => {
+                self.tell(format!("controller {node} crashes, and never returns"));
+                self.lab.world(|world| world.lose_disk(node));
             }
             Step::Restart(servers) => {
                 self.tell(format!("restart of {}", names(&servers)));

@@ -123,6 +123,10 @@ impl<'a, C: Testbed> Mover<'a, C> {
             // A later put would hide the harm.
             self.call(Some(Kind::Get), REPLY_MS).await;
         }
+        // It comes last, because afterwards any incomplete change may be that of the dead one.
+        if self.executor.layout.has_controllers && self.rng.chance(1, 3) {
+            self.kill_controller().await;
+        }
     }
 
     fn is_over(&self) -> bool {

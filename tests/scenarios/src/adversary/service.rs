@@ -44,9 +44,9 @@ pub(super) trait Service {
     /// Adds a client.
     fn client(&self) -> Caller;
 
-    /// Adds the callers that move shards.
-    fn operators(&self) -> Vec<Caller> {
-        Vec::new()
+    /// Adds a caller that moves shards, if the service has shards.
+    fn operator(&self) -> Option<Caller> {
+        None
     }
 
     /// Prepares the service for its first client.

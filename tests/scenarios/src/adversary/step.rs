@@ -59,6 +59,8 @@ pub enum Step {
         writes: u32,
     },
     Restart(Vec<NodeId>),
+    /// Ends a controller for good.
+    Kill(NodeId),
 }
 
 #[derive(Clone, Debug)]

@@ -134,6 +134,14 @@ impl<C: Testbed> Mover<'_, C> {
         self.stall(caller, &links).await;
     }
 
+    /// Ends a controller for good, after any message of its change.
+    pub(super) async fn kill_controller(&mut self) {
+        let Some((caller, links, messages)) = self.begin_change().await else { return };
+        let passing = self.rng.below(messages);
+        self.step(Step::Catch { links, passing, quiet_ms: 300 }).await;
+        self.step(Step::Kill(self.executor.callers[caller].id)).await;
+    }
+
     /// Holds back one message of a change after the other, and does the same harm each time.
     pub(super) async fn walk_change(&mut self) {
         let Some((caller, links, messages)) = self.begin_change().await else { return };

@@ -26,7 +26,7 @@ pub const MOVES: Subject<KvsrvCluster> = Subject {
 #[derive(Clone)]
 struct Sharded {
     store: Store,
-    /// How many controllers are in `change_to`.
+    /// How many controllers are in `change_to`, or have crashed there.
     changing: Rc<Cell<usize>>,
 }
 
@@ -45,20 +45,15 @@ impl Service for Sharded {
         self.store.client()
     }
 
-    fn operators(&self) -> Vec<Caller> {
-        let mut operators = Vec::new();
-        for _ in 0..3 {
-            let (sharded, first) = (self.clone(), self.store.lab.controller());
-            let id = first.id;
-            let call = move |request: Request| {
-                let key = &sharded.store.load.keys[request.key];
-                let text =
-                    format!("starts, recovers, tries to move {} with {key:?}", shard_of(key));
-                Call { text, end: Box::pin(sharded.clone().change(first.successor(), request)) }
-            };
-            operators.push(Caller { role: "controller", id, call: Box::new(call) });
-        }
-        operators
+    fn operator(&self) -> Option<Caller> {
+        let (sharded, first) = (self.clone(), self.store.lab.controller());
+        let id = first.id;
+        let call = move |request: Request| {
+            let key = &sharded.store.load.keys[request.key];
+            let text = format!("starts, recovers, tries to move {} with {key:?}", shard_of(key));
+            Call { text, end: Box::pin(sharded.clone().change(first.successor(), request)) }
+        };
+        Some(Caller { role: "controller", id, call: Box::new(call) })
     }
 
     fn start(&self) -> Pending<'static, Outcome> {

@@ -44,19 +44,15 @@ impl Service for Store {
         kv::caller(self.lab.clone(), Rc::clone(&self.load), self.lab.client())
     }
 
-    fn operators(&self) -> Vec<Caller> {
-        let mut operators = Vec::new();
-        for _ in 0..3 {
-            let (lab, load, admin) = (self.lab.clone(), Rc::clone(&self.load), self.lab.admin());
-            let call = move |request: Request| {
-                let key = &load.keys[request.key];
-                let shard = shard_of(key, lab.shards().into());
-                let end = Box::pin(change(lab.clone(), admin, shard, load.rng(request.number)));
-                Call { text: format!("looks up {shard}, which has {key:?}"), end }
-            };
-            operators.push(Caller { role: "operator", id: admin.id, call: Box::new(call) });
-        }
-        operators
+    fn operator(&self) -> Option<Caller> {
+        let (lab, load, admin) = (self.lab.clone(), Rc::clone(&self.load), self.lab.admin());
+        let call = move |request: Request| {
+            let key = &load.keys[request.key];
+            let shard = shard_of(key, lab.shards().into());
+            let end = Box::pin(change(lab.clone(), admin, shard, load.rng(request.number)));
+            Call { text: format!("looks up {shard}, which has {key:?}"), end }
+        };
+        Some(Caller { role: "operator", id: admin.id, call: Box::new(call) })
     }
 
     fn start(&self) -> Pending<'static, Outcome> {
