@@ -1,7 +1,9 @@
-//! Merges neighbouring effects of a request, so that each replica decodes and applies fewer.
+//! Shortens the effects of a request, so that each replica stores, decodes and applies less.
 
 use kvraft_store::Expires;
 use kvraft_store::internal::calls::Effect;
+use labgob::Bytes;
+use std::collections::BTreeSet;
 
 /// A splice with this many rows takes no more. Each merge may have to shift all of them.
 const MAX_ROWS: usize = 64;
@@ -10,6 +12,23 @@ const MAX_ROWS: usize = 64;
 /// the end of its collection.
 pub fn merge(effects: &mut Vec<Effect>) {
     effects.dedup_by(|next, previous| absorb(previous, next));
+    if effects.len() > 1 {
+        drop_overwritten_values(effects);
+    }
+}
+
+/// Empties each `Put` whose value a later one replaces. Its effect on the TTL stays.
+fn drop_overwritten_values(effects: &mut [Effect]) {
+    let mut overwritten = BTreeSet::new();
+    for effect in effects.iter_mut().rev() {
+        if let Effect::Copy { from, .. } = effect {
+            overwritten.remove(&*from);
+        } else if let Effect::Put { key, value, .. } = effect
+            && !overwritten.insert(key.clone())
+        {
+            *value = Bytes::default();
+        }
+    }
 }
 
 /// Lets `previous` also do what `next` does. Returns false, and changes nothing, if it can't.
@@ -46,7 +65,6 @@ mod tests {
     use kvraft_rsm::Stamp;
     use kvraft_store::internal::calls::{Draft, Value};
     use kvraft_store::{Command, Response, Values};
-    use labgob::Bytes;
     use labrpc::Rng;
     use std::time::Duration;
 
@@ -58,6 +76,9 @@ mod tests {
         let expires = [ttl, Expires::Keep, Expires::Never][rng.below(3) as usize];
         let len = match draft.get(&key) {
             Some(_) if rng.chance(1, 4) => return Effect::Expire { key, expires },
+            Some(_) if rng.chance(1, 8) => {
+                return Effect::Copy { from: key, key: "c".into(), bytes: 0 };
+            }
             _ if rng.chance(1, 5) => return Effect::Put { key, value, expires },
             Some(Value::Collection(it)) => it.rows.len(),
             _ => 0,

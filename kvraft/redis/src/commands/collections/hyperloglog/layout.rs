@@ -34,6 +34,9 @@ const MAX_VALUES: usize = 4;
 const MAX_SPARSE_BYTES: usize = 3_000;
 const MAX_SPARSE_VALUE: u8 = 32;
 
+/// Changes of a dense string that are further apart are logged separately.
+const MAX_GAP: usize = 128;
+
 const NOT_VALID: &str = "WRONGTYPE Key is not a valid HyperLogLog string value.";
 const CORRUPTED: &str = "INVALIDOBJ Corrupted HLL object detected";
 
@@ -121,18 +124,22 @@ fn set_dense_register(bytes: &mut [u8], index: usize, value: u8) {
 /// change, each with its offset.
 pub fn raise_dense(old: &[u8], values: impl Iterator<Item = (usize, u8)>) -> Vec<(usize, Vec<u8>)> {
     let mut new = old.to_vec();
-    let (mut start, mut end) = (DENSE_BYTES, 0);
+    let mut places = Vec::new();
     for (index, value) in values {
         if value > dense_register(&new, index) {
             set_dense_register(&mut new, index, value);
-            let (at, _) = dense_place(index);
-            (start, end) = (start.min(at), end.max(DENSE_BYTES.min(at + 2)));
+            places.push(dense_place(index).0);
         }
     }
-    if start >= end {
+    if places.is_empty() {
         return Vec::new();
     }
-    let mut changes = vec![(start, new[start..end].to_vec())];
+    places.sort_unstable();
+    let mut changes = Vec::new();
+    for run in places.chunk_by(|at, next| next - at <= MAX_GAP) {
+        let (start, end) = (run[0], DENSE_BYTES.min(run[run.len() - 1] + 2));
+        changes.push((start, new[start..end].to_vec()));
+    }
     if old[HEADER - 1] & STALE == 0 {
         changes.push((HEADER - 1, vec![old[HEADER - 1] | STALE]));
     }
