@@ -1,7 +1,7 @@
 //! Frees removed rows, and shortens the log after a burst of writes.
 //!
 //! A step frees only a few rows, so that deleting a long list stalls no server. The log can take
-//! more memory than the collections, and a quiet server would keep it for long.
+//! more memory than the data, and a quiet server would keep it for long.
 
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
@@ -34,10 +34,7 @@ pub struct Reclaimer {
 impl Reclaimer {
     pub fn advance(&mut self, server: &mut Server<Store>, cx: &mut Cx<'_, Store>) {
         // Below this level, the store has never had a collection.
-        if server.server().disk_level() < LEVEL {
-            return;
-        }
-        if self.next_free.is_none_or(|at| at <= cx.now) {
+        if server.server().disk_level() >= LEVEL && self.next_free.is_none_or(|at| at <= cx.now) {
             let has_freed = server.unrecorded_service().free_garbage();
             self.next_free = has_freed.then(|| cx.now + GARBAGE_INTERVAL);
         }
