@@ -33,20 +33,20 @@ pub fn auth(arguments: Arguments<'_>, expected: Option<&str>, writer: &mut Write
     result.is_ok()
 }
 
-/// Answers `INFO`.
-pub fn info(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) {
+/// Returns the answer to `INFO`.
+pub fn info(arguments: Arguments<'_>, node: &dyn NodeInfo) -> String {
     // Each section is shown once. Otherwise, repeated names could make the answer huge.
     let name = |name: &[u8]| String::from_utf8_lossy(name).to_ascii_lowercase();
     let sections: BTreeSet<String> = arguments.from(1).map(name).collect();
     let has = |name: &str| sections.contains(name);
     let is_all = has("all") || has("everything") || (has("default") && has("commandstats"));
-    writer.text(&if is_all {
+    if is_all {
         node.info(None) + &node.info(Some("commandstats"))
     } else if sections.is_empty() || has("default") {
         node.info(None)
     } else {
         sections.iter().map(|section| node.info(Some(section))).collect()
-    });
+    }
 }
 
 /// Answers `BGSAVE [SCHEDULE]`. In Redis, the option only matters while it rewrites its log.

@@ -52,6 +52,8 @@ pub(crate) enum Answer {
     Array(usize),
     /// The answer is the sum of several responses.
     Sum(usize),
+    /// The same, but as many responses follow that don't count.
+    Touched(usize),
     /// The answer is `OK` if all of several values are stored.
     AllStored(usize),
     /// The answer is a page of keys, without those that don't match the pattern. The client has
@@ -154,6 +156,7 @@ impl Answer {
             | Self::Range(_)
             | Self::TimeLeft { .. } => (1, Guarantee::None),
             Self::First => (2, Guarantee::None),
+            Self::Touched(count) => (2 * count, Guarantee::None),
             Self::Watch(keys) => (keys.len(), Guarantee::None),
             Self::Array(count) | Self::Sum(count) | Self::Outdated(count) => {
                 (*count, Guarantee::None)
@@ -310,12 +313,12 @@ impl Answer {
             (Self::Array(count), _) if responses.len() == *count => {
                 write_values(responses, writer);
             }
-            (Self::Sum(count), _) if responses.len() == *count => {
+            (Self::Sum(count) | Self::Touched(count), _) if responses.len() >= *count => {
                 let number = |response: &Response| match response {
                     Response::Integer(number) => *number,
                     _ => 0,
                 };
-                writer.integer(responses.iter().map(number).sum());
+                writer.integer(responses[..*count].iter().map(number).sum());
             }
             (Self::AllStored(count), _) if responses.len() == *count => writer.status("OK"),
             (Self::Keys(_, Some(_)), _) if *steps > MAX_MATCHING => writer.error(TOO_MUCH_MATCHING),
@@ -464,7 +467,7 @@ pub(crate) fn describe(failure: Failure, shared: &Shared) -> String {
         Failure::NotAnInteger => NOT_AN_INTEGER.into(),
         Failure::Overflow => OVERFLOW.into(),
         Failure::TooLarge => shared.limits().explain_too_large(),
-        Failure::Full => match shared.selected().and_then(|it| shared.quotas.get(it)) {
+        Failure::Full => match shared.selected_quota() {
             Some(quota) => quota.refusal(),
             None => STORE_FULL.into(),
         },

@@ -17,7 +17,7 @@ use crate::shared::Shared;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
 use kvraft_resp::Arguments;
-use kvraft_store::internal::calls::{Call, Mode, Shape};
+use kvraft_store::internal::calls::{Call, Mode};
 use labgob::Bytes;
 
 /// Answers a command without the store.
@@ -418,7 +418,7 @@ impl Entry {
 impl Runnable for Entry {
     fn run_on_draft(&self, db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
         if self.mode == Mode::Read && self.keys.first == 1 {
-            db.host.shared.stats.on_lookup(db.draft.shape(&words[1]) != Shape::Missing);
+            db.host.shared.stats.on_lookup(db.draft.exists(&words[1]));
         }
         match (self.on_draft, &self.plain) {
             (Some(run), _) => run(db, words, out),

@@ -309,7 +309,7 @@ impl Protocol<Store> for Connection {
     };
 
     fn data_size(store: &Store) -> Option<(usize, usize)> {
-        Some((store.data_size(), store.max_data()?))
+        Some((store.live_size(), store.max_data()?))
     }
 
     fn keys(store: &Store) -> usize {

@@ -4,7 +4,7 @@ use crate::clients::{Clients, Selection, Slot};
 use crate::cursors::Cursors;
 use crate::failed_logins::FailedLogins;
 use crate::limits::Limits;
-use crate::quotas::Quotas;
+use crate::quotas::{Quota, Quotas};
 use crate::scripts::cache::ScriptCache;
 use crate::sentinel::Sentinel;
 use crate::stats::{SlowLog, Stats};
@@ -188,6 +188,11 @@ impl Shared {
 
     pub(crate) fn selected(&self) -> Option<u8> {
         self.selected.get()
+    }
+
+    /// Returns this server's limit for the selected database, if it has one that applies.
+    pub(crate) fn selected_quota(&self) -> Option<&Quota> {
+        if self.is_split() { None } else { self.quotas.get(self.selected()?) }
     }
 
     /// Returns whether groups have split the selected database.

@@ -81,6 +81,22 @@ impl Store {
         !self.databases.is_empty()
     }
 
+    /// Returns the [live size](Values::live_size) of all databases.
+    #[inline]
+    pub fn live_size(&self) -> usize {
+        if self.databases.is_empty() {
+            return self.values.live_size();
+        }
+        self.databases().map(|(_, values)| values.live_size()).sum()
+    }
+
+    /// Panics if the sizes, the deadlines or the order of use of a database don't match its keys.
+    pub fn check_invariants(&self) {
+        for (_, values) in self.databases() {
+            values.check_invariants();
+        }
+    }
+
     /// Returns how many keys have expired since this replica was started.
     pub fn expiries(&self) -> u64 {
         self.databases().map(|(_, values)| values.expiries).sum()

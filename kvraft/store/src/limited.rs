@@ -14,7 +14,7 @@ use super::{Command, DATABASES, Store};
 pub struct DatabaseLimit {
     /// The number of the database, below [`DATABASES`].
     pub database: u8,
-    /// Its largest [size](super::Values::size).
+    /// Its largest [size](super::Values::live_size).
     pub bytes: usize,
     /// What happens at that size.
     pub policy: Policy,
@@ -49,11 +49,6 @@ impl Store {
     /// Returns whether the leader must run a write, to check the limit of its database.
     #[inline(never)]
     pub(crate) fn must_check_limit(&self, database: u8, write: &Command) -> bool {
-        self.executor.policies.contains_key(&database) && write.stores() && !has_watch(write)
+        self.executor.policies.contains_key(&database) && write.stores()
     }
-}
-
-/// A draft can't give versions. So a server that knows of the limit sends `WATCH` separately.
-fn has_watch(command: &Command) -> bool {
-    matches!(command, Command::Watch { .. }) || command.scope().commands().iter().any(has_watch)
 }

@@ -167,7 +167,7 @@ impl Service for Store {
                 return is_full.then_some(Response::Failed(Failure::Full));
             }
         }
-        let is_full = self.max_data.is_some_and(|limit| size >= limit);
+        let is_full = self.max_data.is_some_and(|limit| size >= limit && self.live_size() >= limit);
         is_full.then(|| command.split_database().1.fails_without_room(Failure::Full)).flatten()
     }
 

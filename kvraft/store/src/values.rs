@@ -3,7 +3,6 @@
 mod apply;
 #[cfg(any(feature = "whole", not(feature = "values")))]
 mod backlog;
-mod blocks;
 mod budget;
 mod change;
 mod chunks;
@@ -15,10 +14,10 @@ mod draw;
 mod frozen;
 #[cfg(any(feature = "whole", not(feature = "values")))]
 mod index;
+#[cfg(any(feature = "whole", not(feature = "values")))]
+mod invariants;
 mod key_map;
 mod numbers;
-#[cfg(any(feature = "whole", not(feature = "values")))]
-mod recency;
 mod single;
 mod text;
 mod traits;
@@ -30,12 +29,12 @@ mod without_store;
 use super::calls::{Call, Mode};
 use super::large::MAX_LARGE_VALUE;
 use super::offer::CallOffer;
+use super::policy::Policy;
 use super::properties::Scope;
 use super::rows::Garbage;
 use super::{Command, Expires, Failure, MAX_KEY, MAX_PAGE, MAX_VALUE, OVERHEAD, Response};
-use blocks::{Blocks, NEVER};
-use deadlines::Deadlines;
-use key_map::KeyMap;
+use deadlines::{Deadlines, changed_deadline};
+use key_map::{Entry, KeyMap};
 use kvraft_rsm::{ClusterClock, Stamp};
 use labgob::Bytes;
 use serde::Deserialize;
@@ -48,9 +47,9 @@ use text::Text;
 use value::Edit;
 use versions::Versions;
 #[cfg(all(feature = "values", not(feature = "whole")))]
-use without_store::{Backlog, Frozen, Index, Recency};
+use without_store::{Backlog, Frozen, Index};
 #[cfg(any(feature = "whole", not(feature = "values")))]
-use {frozen::Frozen, index::Index, recency::Recency};
+use {frozen::Frozen, index::Index};
 
 pub(super) use budget::ResponseBudget;
 pub(super) use change::Change;
@@ -66,7 +65,7 @@ pub use {backlog::MAX_BACKLOG, draft::Draft, draft::Victims, index::SlotSize};
 /// nothing else meanwhile.
 pub const KEYS_AT_ONCE: usize = 4_096;
 
-/// How many runs of expired keys one page steps over. Each can take three [blocks](Blocks).
+/// How many runs of expired keys one page steps over.
 const MAX_GAPS: usize = 16;
 
 /// Keys and their values, within the [limits](super#limits) of a store. A sharded store has
@@ -92,7 +91,6 @@ pub struct Values {
     /// Includes keys that have expired, until they are freed.
     map: KeyMap<Value>,
     deadlines: Deadlines,
-    blocks: Blocks,
     versions: Versions,
     /// The sum of [`size_of`] for all keys.
     size: usize,
@@ -116,20 +114,37 @@ pub struct Values {
     pub(super) backlog: Option<Box<Backlog>>,
     /// How many keys have expired at this replica. No snapshot has this number.
     pub(super) expiries: u64,
-    /// `None` unless this server may evict keys of the database.
-    recency: Option<Box<Recency>>,
+    /// Which keys this server may evict. Only they are in the map's order of use.
+    policy: Policy,
 }
 
 type Replaced = (KeyMap<Value>, Deadlines);
 
+/// What the tables beside the map know of a key.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Footprint {
+    /// See [`size_of`].
+    size: usize,
+    deadline: Option<u64>,
+}
+
+impl Footprint {
+    #[inline]
+    fn new(key: &[u8], value: &Value, deadline: Option<u64>) -> Self {
+        Self { size: size_of(key, value.size()), deadline }
+    }
+
+    fn of(entry: Entry<'_, Value>) -> Self {
+        Self::new(entry.key(), entry.value(), entry.deadline())
+    }
+}
+
 impl Values {
     pub(super) fn with_max_size(max_size: usize) -> Self {
-        let (map, deadlines, blocks, versions) = Default::default();
         Self {
-            map,
-            deadlines,
-            blocks,
-            versions,
+            map: KeyMap::default(),
+            deadlines: Deadlines::default(),
+            versions: Versions::default(),
             size: 0,
             max_size,
             frozen: None,
@@ -142,15 +157,21 @@ impl Values {
             index: None,
             backlog: None,
             expiries: 0,
-            recency: None,
+            policy: Policy::NoEviction,
         }
     }
 
     /// Returns no keys, under the same limit and policy as `self` has.
     pub(super) fn emptied(&self) -> Self {
-        let mut values = Self::with_max_size(self.max_size);
-        values.set_policy(self.policy());
-        values
+        Self { policy: self.policy, ..Self::with_max_size(self.max_size) }
+    }
+
+    /// Begins a new order of use, for the keys that a policy may evict.
+    pub(super) fn set_policy(&mut self, policy: Policy) {
+        self.policy = policy;
+        for key in self.map.keys().cloned().collect::<Vec<_>>() {
+            self.map.set_evictable(&key, policy.may_evict(self.map.deadline(&key).is_some()));
+        }
     }
 
     /// Returns these keys and values, under the same limit as `self` has. Fails if they exceed a
@@ -163,9 +184,10 @@ impl Values {
         }
         values.long_strings = map.values().filter(|it| it.is_long_string()).count();
         values.collections = map.values().filter(|it| it.is_collection()).count();
-        let map = KeyMap::from(map);
-        values = Self { blocks: Blocks::of(&map, &values.deadlines), map, ..values };
-        values.set_policy(self.policy());
+        values.map = KeyMap::from(map);
+        if self.policy != Policy::NoEviction {
+            values.set_policy(self.policy);
+        }
         Ok(values)
     }
 
@@ -184,7 +206,7 @@ impl Values {
     /// Returns whether a command would see a key with one of these deadlines.
     fn sees_deadline(&self, command: &Command, deadlines: &RangeInclusive<u64>) -> bool {
         let is_meant =
-            |key: &Bytes| self.deadlines.get(key).is_some_and(|it| deadlines.contains(&it));
+            |key: &Bytes| self.map.deadline(key).is_some_and(|it| deadlines.contains(&it));
         if let Command::Call(Call { words, mode, .. }) = command {
             return *mode == Mode::ReadAnyKey || words.iter().any(is_meant);
         }
@@ -199,16 +221,13 @@ impl Values {
 
     /// Removes everything.
     fn clear(&mut self) {
-        let old = (mem::take(&mut self.map), self.deadlines.take());
+        let no_deadlines = self.deadlines.emptied();
+        let old = (mem::take(&mut self.map), mem::replace(&mut self.deadlines, no_deadlines));
         (self.size, self.collections, self.long_strings) = (0, 0, 0);
-        self.blocks = Blocks::default();
         self.versions.clear();
         self.index.as_deref_mut().map(Index::clear);
         if let Some(backlog) = &mut self.backlog {
             backlog.on_clear();
-        }
-        if let Some(recency) = &mut self.recency {
-            recency.on_clear();
         }
         match &mut self.frozen {
             Some(frozen) if frozen.cleared.is_none() => frozen.cleared = Some(old),
@@ -223,9 +242,6 @@ impl Values {
         for _ in 0..count {
             let Some((map, deadlines)) = self.replaced.last_mut() else { return };
             deadlines.free_some();
-            if let Some(recency) = &mut self.recency {
-                recency.free_some();
-            }
             match map.pop_last() {
                 Some((_, value)) => value.discard(&mut self.garbage),
                 None => drop(self.replaced.pop()),
@@ -246,8 +262,8 @@ impl Values {
 
     /// Frees some of the expired keys, if there are any.
     fn free_expired(&mut self, count: usize) {
-        for _ in 0..count {
-            let Some(key) = self.deadlines.first_expired() else { return };
+        for _ in 0..count.min(self.deadlines.expired().keys) {
+            let key = self.map.first_to_expire().expect("a key has expired").clone();
             self.remove(&key);
         }
     }
@@ -258,15 +274,46 @@ impl Values {
         self.size
     }
 
+    /// Returns the [size](Self::size) without the keys that have expired, but aren't freed yet.
+    /// Added in version 0.7.0.
+    #[inline]
+    pub fn live_size(&self) -> usize {
+        self.size - self.deadlines.expired().bytes
+    }
+
+    #[inline]
+    fn is_expired(&self, key: &[u8]) -> bool {
+        self.deadlines.expired().keys > 0
+            && self.map.deadline(key).is_some_and(|it| it <= self.deadlines.now())
+    }
+
+    /// Finds a key that hasn't expired.
+    #[inline]
+    fn live_entry(&self, key: &[u8]) -> Option<Entry<'_, Value>> {
+        let entry = self.map.entry(key)?;
+        let is_expired =
+            self.deadlines.expired().keys > 0 && entry.is_expired(self.deadlines.now());
+        if is_expired { None } else { Some(entry) }
+    }
+
+    /// Returns the value of a key. That counts as a use, which defers its eviction.
+    #[inline]
+    fn read<'a>(&self, entry: Entry<'a, Value>) -> &'a Value {
+        if self.policy != Policy::NoEviction {
+            self.map.touch(entry);
+        }
+        entry.value()
+    }
+
     /// Returns the value of a key, unless that is a hash, a list or another collection.
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        self.value(key)?.string()
+        self.live_entry(key)?.value().string()
     }
 
     /// Iterates over the keys in the order of their bytes.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        let keys = self.blocks.keys(&self.map, None, self.deadlines.expired_up_to());
-        keys.filter(|key| !self.deadlines.is_expired(key))
+        let keys = self.map.mostly_live_keys(None, self.deadlines.now());
+        keys.filter(|key| !self.is_expired(key))
     }
 
     /// Passes those of some keys that haven't expired to `take`, until that refuses one. Returns
@@ -278,10 +325,10 @@ impl Values {
         may_pause: bool,
         mut take: impl FnMut(&Bytes) -> bool,
     ) -> Option<&'a Bytes> {
-        let may_pause = may_pause && self.deadlines.expired() > KEYS_AT_ONCE;
+        let may_pause = may_pause && self.deadlines.expired().keys > KEYS_AT_ONCE;
         let (mut gaps, mut is_in_gap) = (0, true);
         keys.find(|key| {
-            let was_in_gap = mem::replace(&mut is_in_gap, self.deadlines.is_expired(key));
+            let was_in_gap = mem::replace(&mut is_in_gap, self.is_expired(key));
             gaps += usize::from(is_in_gap && !was_in_gap);
             if is_in_gap { may_pause && gaps > MAX_GAPS } else { !take(key) }
         })
@@ -312,12 +359,12 @@ impl Values {
 
     /// Returns the number of keys.
     pub fn len(&self) -> usize {
-        self.map.len() - self.deadlines.expired()
+        self.map.len() - self.deadlines.expired().keys
     }
 
     /// Returns how many of the keys will expire.
     pub fn expiring(&self) -> usize {
-        self.deadlines.len() - self.deadlines.expired()
+        self.deadlines.len() - self.deadlines.expired().keys
     }
 
     /// Stops the clock if no key has a deadline. A snapshot then doesn't have it either.
@@ -329,14 +376,13 @@ impl Values {
 
     /// Sets the deadline of a key that has just been changed.
     fn set_deadline(&mut self, key: &Bytes, deadline: Option<u64>) {
-        if let Some(value) = self.map.get(key) {
-            let (length, old) = (Some(value.size()), self.deadlines.set(key, deadline));
-            self.update_tables(key, [length; 2], [old, deadline]);
+        if let Some(old) = self.map.entry(key).map(Footprint::of) {
+            self.update_tables(key, Some(old), Some(Footprint { deadline, ..old }));
         }
     }
 
     /// Commands and effects change single keys only through this function. It keeps size, frozen
-    /// values, versions, deadlines, blocks, index and backlog in step with them.
+    /// values, versions, deadlines, uses, index and backlog in step with them.
     fn change_within(
         &mut self,
         key: &Bytes,
@@ -344,9 +390,12 @@ impl Values {
         expires: Expires,
         max_string: usize,
     ) -> Result<usize, Failure> {
-        let mut place = self.map.get_mut(key);
-        let before = place.as_deref().map(Value::size);
-        let others = self.size - before.map_or(0, |length| size_of(key, length));
+        let (mut place, old_deadline) = match self.map.get_mut(key) {
+            Some((value, deadline)) => (Some(value), deadline),
+            None => (None, None),
+        };
+        let before = place.as_deref().map(|value| Footprint::new(key, value, old_deadline));
+        let others = self.size - before.map_or(0, |it| it.size);
         if edit
             .check(key, place.as_deref(), max_string)?
             .is_some_and(|it| others + size_of(key, it) > self.max_size)
@@ -359,7 +408,7 @@ impl Values {
         self.long_strings -= usize::from(old.as_ref().is_some_and(Value::is_long_string));
         if let Some(frozen) = self.frozen.as_mut().filter(|frozen| frozen.needs(key)) {
             let kept = if edit.needs_old() { old.clone() } else { old.take() };
-            frozen.keep(key, kept.map(|it| (it, self.deadlines.get(key))));
+            frozen.keep(key, kept.map(|it| (it, old_deadline)));
         }
         if let Some(old) = old.take_if(|_| !edit.needs_old()) {
             old.discard(&mut self.garbage);
@@ -377,40 +426,43 @@ impl Values {
             (None, None) => return Ok(0),
         }
         self.versions.remove(key);
-        let (mut old, mut new) = (None, None);
-        if expires != Expires::Keep || after.is_none() {
-            new = after.and_then(|_| self.deadlines.changed(key, expires));
-            old = self.deadlines.set(key, new);
-        }
-        self.update_tables(key, [before, after], [old, new]);
+        let deadline = after.and(changed_deadline(&self.deadlines.clock, || old_deadline, expires));
+        let footprint = after.map(|length| Footprint { size: size_of(key, length), deadline });
+        self.update_tables(key, before, footprint);
         if let Some(backlog) = &mut self.backlog {
-            backlog.on_change(key, edit, self.deadlines.get(key));
+            backlog.on_change(key, edit, deadline);
         }
-        if new.is_some() && self.deadlines.is_expired(key) {
+        if deadline.is_some() && expires != Expires::Keep && self.is_expired(key) {
             self.remove(key);
         }
         Ok(after.unwrap_or(0))
     }
 
-    /// Tells blocks, recency and index the old and the new length of a value, and its deadlines if
-    /// these differ.
-    fn update_tables(
-        &mut self,
-        key: &Bytes,
-        lengths: [Option<usize>; 2],
-        deadlines: [Option<u64>; 2],
-    ) {
-        let change = [0, 1].map(|at| lengths[at].map(|_| deadlines[at].unwrap_or(NEVER)));
-        self.blocks.update(key, change, &self.map, &self.deadlines);
-        if let Some(recency) = &self.recency {
-            recency.on_change(key, lengths[1].is_some(), self.deadlines.get(key).is_some());
+    /// Updates deadlines, uses and index, after the map has got the new value of a key. `None`
+    /// stands for a missing key.
+    fn update_tables(&mut self, key: &Bytes, old: Option<Footprint>, new: Option<Footprint>) {
+        if self.policy != Policy::NoEviction
+            && let Some(new) = new
+        {
+            self.map.set_evictable(key, self.policy.may_evict(new.deadline.is_some()));
         }
-        match (&mut self.index, lengths[1]) {
+        // If the index lacks this key, it gets to it later.
+        if old == new {
+            return;
+        }
+        if let Some(old) = old {
+            self.deadlines.remove(old);
+        }
+        if let Some(new) = new {
+            self.deadlines.add(new);
+            if new.deadline != old.and_then(|it| it.deadline) {
+                self.map.set_deadline(key, new.deadline);
+            }
+        }
+        match (&mut self.index, new) {
             (None, _) => {}
-            // The index has only sizes and deadlines. If it lacks this key, it gets to it later.
-            (Some(_), Some(length)) if lengths[0] == Some(length) && change[0] == change[1] => {}
-            (Some(index), Some(length)) => index.set(key, length, change, &self.deadlines),
-            (Some(index), None) => index.remove(key, change, &self.deadlines),
+            (Some(index), Some(new)) => index.set(key, new),
+            (Some(index), None) => index.remove(key),
         }
     }
 }
@@ -418,13 +470,15 @@ impl Values {
 impl Table for Values {
     #[inline]
     fn value(&self, key: &[u8]) -> Option<&Value> {
-        let value = self.map.get(key)?;
-        self.on_read(key);
-        if self.deadlines.is_expired(key) { None } else { Some(value) }
+        Some(self.read(self.live_entry(key)?))
+    }
+
+    fn exists(&self, key: &[u8]) -> bool {
+        self.live_entry(key).is_some()
     }
 
     fn deadline(&self, key: &[u8]) -> Option<u64> {
-        self.deadlines.get(key)
+        self.map.deadline(key)
     }
 
     fn clock(&self) -> &ClusterClock {

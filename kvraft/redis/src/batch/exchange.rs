@@ -46,13 +46,13 @@ impl Batch {
         if kind == RequestKind::LongRead {
             end = first + 1;
         } else if self.may_split && first + 1 < end {
-            let has_quota = shared.quotas.get(database).is_some();
-            let facts = Facts { lengths: None, level, is_full: self.is_full, has_quota };
+            let facts = Facts { lengths: None, level, is_full: self.is_full };
             if is_first_request && let Some(request) = self.maybe_ask_for_lengths(facts) {
                 return request.in_database(database);
             }
             let facts = Facts { lengths: self.lengths.as_ref(), ..facts };
             end = self.end_of_request(first, facts);
+            self.max_items = self.max_items.map(|it| it.saturating_mul(2));
         }
         if !is_first_request {
             for item in &mut self.items[first..end] {
@@ -141,7 +141,8 @@ impl Batch {
     fn end_of_request(&self, first: usize, facts: Facts<'_>) -> usize {
         let mut request = Request::default();
         for (number, item) in self.pending(first) {
-            if !request.add(item, &self.commands[item.places.clone()], facts) {
+            let is_too_long = self.max_items.is_some_and(|it| number - first >= it);
+            if is_too_long || !request.add(item, &self.commands[item.places.clone()], facts) {
                 return number;
             }
         }
@@ -231,6 +232,8 @@ impl Batch {
                 again = if kind == RequestKind::Packed && self.begins_with_long_read(end, shared) {
                     self.stage = Stage::Between { next: RequestKind::LongRead };
                     self.commands.open_in(places.clone()).collect()
+                } else if let Some(again) = self.halve_refused(end, shared) {
+                    again
                 } else {
                     self.choose_repeats(end)
                 };
@@ -399,6 +402,23 @@ impl Batch {
                 *place = response;
             }
         }
+    }
+
+    /// Returns the places to send again if a database's limit has refused items, and shortens the
+    /// next request. The leader can't see where a plain command or transaction ends, so it refuses
+    /// neighbours together. Only the refusal of a single item is final.
+    fn halve_refused(&mut self, end: usize, shared: &Shared) -> Option<Vec<usize>> {
+        shared.selected_quota()?;
+        let is_full = |at| self.failure(at) == Some(Failure::Full);
+        let request = self.items[self.answered..end].iter().filter(|it| self.is_pending(it));
+        let refused: Vec<&Item> = request.filter(|item| self.open(item).all(is_full)).collect();
+        let again = match refused.len() {
+            0 => return None,
+            1 => Vec::new(),
+            _ => refused.iter().flat_map(|item| self.open(item)).collect(),
+        };
+        self.max_items = Some(refused.len().div_ceil(2));
+        Some(again)
     }
 
     /// Returns the places of the commands that have failed only because of others in their request.

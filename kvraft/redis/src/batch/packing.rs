@@ -3,7 +3,7 @@
 use super::item::Item;
 use super::requirements::Sharing;
 use kvraft_store::internal::{Access, MAX_DELETION};
-use kvraft_store::{Command, MAX_VALUE, OVERHEAD};
+use kvraft_store::{Command, OVERHEAD};
 use labgob::Bytes;
 use std::collections::BTreeMap;
 
@@ -48,26 +48,6 @@ fn call_bytes(commands: &[Command]) -> usize {
     commands.iter().map(bytes).sum()
 }
 
-/// Returns whether the leader may have to run a command of a write, because it makes or returns a
-/// string that is too long for the log.
-#[inline]
-fn may_have_long_string(command: &Command) -> bool {
-    match command {
-        Command::Append { .. }
-        | Command::Write { .. }
-        | Command::Get { .. }
-        | Command::Set { returns_old: true, .. }
-        | Command::SetFor { returns_old: true, .. } => true,
-        Command::Put { value, .. } | Command::Set { value, .. } | Command::SetFor { value, .. } => {
-            value.len() > MAX_VALUE
-        }
-        Command::All(inner) | Command::When { then: inner, .. } => {
-            inner.iter().any(may_have_long_string)
-        }
-        _ => false,
-    }
-}
-
 /// What is known when a request begins.
 #[derive(Clone, Copy)]
 pub(super) struct Facts<'a> {
@@ -77,8 +57,6 @@ pub(super) struct Facts<'a> {
     pub level: u16,
     /// Whether the store has refused an earlier request for lack of room.
     pub is_full: bool,
-    /// Whether the database has a limit, so that the leader runs each write that stores.
-    pub has_quota: bool,
 }
 
 /// The items that one request to the store has so far.
@@ -92,10 +70,9 @@ pub(super) struct Request<'a> {
     has_call: bool,
     has_offer: bool,
     has_watch: bool,
-    /// Whether a command may make or return a string longer than the log's commands can.
-    may_be_long: bool,
-    /// Whether a command stores in a database with a limit.
-    needs_quota: bool,
+    /// Whether an item other than `WATCH` writes. The leader may have to run it, because of a long
+    /// string or a database's limit.
+    has_change: bool,
     call_bytes: usize,
     /// Whether it has an item that the cluster is known to understand.
     has_known_level: bool,
@@ -124,7 +101,6 @@ impl<'a> Request<'a> {
         // read. So the first write doesn't follow reads that are calls.
         let logs_earlier_calls = self.has_call && item.is_write && !self.has_write;
         self.has_write |= item.is_write;
-        self.needs_quota |= facts.has_quota && commands.iter().any(Command::stores);
 
         // Each of these also counts the item, so all must run.
         let suits_leader = self.add_for_leader(item, commands);
@@ -147,9 +123,10 @@ impl<'a> Request<'a> {
         }
         self.has_call |= item.has_call;
         self.has_offer |= item.has_offer;
-        self.has_watch |= matches!(commands, [Command::Watch { .. }, ..]);
-        self.may_be_long |= item.is_write && commands.iter().any(may_have_long_string);
-        let needs_draft = self.has_call || self.has_offer || self.may_be_long || self.needs_quota;
+        let is_watch = matches!(commands, [Command::Watch { .. }, ..]);
+        self.has_watch |= is_watch;
+        self.has_change |= item.is_write && !is_watch;
+        let needs_draft = self.has_call || self.has_offer || self.has_change;
         // A draft can't give versions to keys.
         if self.has_watch && needs_draft {
             return false;

@@ -4,7 +4,7 @@
 
 use super::arguments::{for_each_key, key};
 use crate::answer::{Answer, Built, RANDOM_PAGE};
-use crate::batch::requirements::Sharing;
+use crate::batch::requirements::{Extra, Sharing};
 use crate::connection::parse_database;
 use crate::draft::db::{Db, Type};
 use crate::draft::reply::{Done, Out, ensure};
@@ -25,7 +25,9 @@ pub const COMMANDS: &[Entry] = &[
     plain_write("del", -2, "Deletes keys, and returns how many there were", delete).keys(1, -1),
     plain_write("unlink", -2, "Like DEL", delete).keys(1, -1),
     plain_read("exists", -2, "Returns how many of the keys have a value", exists).keys(1, -1),
-    plain_read("touch", -2, "Like EXISTS", exists).keys(1, -1),
+    plain_read("touch", -2, "Like EXISTS, but counts as a use of the keys", touch)
+        .keys(1, -1)
+        .extra(|arguments| Extra { repeated: arguments.size(), ..Extra::default() }),
     plain_read("type", 2, "Returns the type of a value, or none", type_among_strings)
         .on_draft(|db, words, out| out.status(type_name(db, &words[1])))
         .route(Route::ByLevel(|_| true)),
@@ -94,13 +96,19 @@ fn exists(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built 
     for_each_key(arguments, to, |key| Command::Exists { key }).map(Answer::Sum)
 }
 
+/// Asks for the lengths too, because that is a use of the keys at a leader of any version.
+fn touch(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
+    for_each_key(arguments, to, |key| Command::Exists { key })?;
+    for_each_key(arguments, to, |key| Command::Length { key }).map(Answer::Touched)
+}
+
 fn type_among_strings(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
     to.push(Command::Exists { key: key(&arguments[1])? });
     Ok(Answer::OneOf(["+none\r\n", "+string\r\n"]))
 }
 
 fn type_name(db: &Db<'_>, key: &[u8]) -> &'static str {
-    let Some(value) = db.draft.get(key) else { return "none" };
+    let Some(value) = db.draft.inspect(key) else { return "none" };
     match Type::of(value) {
         None if value.string().is_some() => "string",
         None => "unknown",
@@ -278,7 +286,7 @@ fn keys_in_pages(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) ->
 fn keys_at_once(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let pattern = pattern(&words[1])?;
     let prefix = words[1].split(|byte| b"*?[\\".contains(byte)).next().unwrap_or_default();
-    let exact = db.draft.get(prefix).is_some().then_some(prefix);
+    let exact = db.draft.exists(prefix).then_some(prefix);
     let longer =
         db.draft.keys(Some(prefix)).map(|key| &**key).take_while(|key| key.starts_with(prefix));
     let mut found = Vec::new();

@@ -81,7 +81,7 @@ pub const CONNECTION_COMMANDS: &[Entry] = &[
 pub const SERVER_COMMANDS: &[Entry] = &[
     local("info", -1, "Describes the server: INFO [section ...]", |client, arguments, node| {
         if !client.answer_about_users(arguments) {
-            inspector::info(arguments, node, &mut client.writer);
+            client.info(arguments, node);
         }
     }),
     local("role", 1, "Returns that this server takes writes", |client, _, node| client.role(node)),
@@ -256,7 +256,7 @@ fn usage(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     while let Some(name) = options.name() {
         ensure(*name == *b"samples" && integer(options.value()?)? >= 0, SYNTAX_ERROR)?;
     }
-    let size = db.draft.get(&words[2]).map(|value| words[2].len() + value.size() + OVERHEAD);
+    let size = db.draft.inspect(&words[2]).map(|value| words[2].len() + value.size() + OVERHEAD);
     out.maybe(size, Out::count)
 }
 

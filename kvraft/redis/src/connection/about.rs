@@ -7,6 +7,7 @@ use crate::stats::{MAX_SLOW_COMMANDS, SLOW};
 use kvraft_host::{NodeInfo, inspector};
 use kvraft_resp::{Arguments, parse_integer};
 use kvraft_store::DATABASES;
+use kvraft_store::internal::Policy;
 use kvraft_store::slots::slot_of;
 
 /// It begins with the words of Redis, by which libraries recognise a server for ordinary clients.
@@ -63,6 +64,17 @@ impl Connection {
         self.writer.array(0);
     }
 
+    /// Returns the policy of the selected database. Job queues warn if it can evict their keys.
+    fn policy(&self) -> Policy {
+        self.shared.selected_quota().map_or(Policy::NoEviction, |it| it.limit.policy)
+    }
+
+    pub(crate) fn info(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
+        let line = |policy: Policy| format!("\nmaxmemory_policy:{}", policy.name());
+        let of_store = inspector::info(arguments, node);
+        self.writer.text(&of_store.replace(&line(Policy::NoEviction), &line(self.policy())));
+    }
+
     pub(crate) fn config(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
         let databases = if self.has_databases(node) { DATABASES } else { 1 }.to_string();
         let (slow, max_slow) = (SLOW.as_micros().to_string(), MAX_SLOW_COMMANDS.to_string());
@@ -75,7 +87,7 @@ impl Connection {
             ("appendonly", "yes"),
             ("databases", &databases),
             ("maxmemory", max_data.unwrap_or("0")),
-            ("maxmemory-policy", "noeviction"),
+            ("maxmemory-policy", self.policy().name()),
             ("proto-max-bulk-len", &max_value),
             ("save", ""),
             ("slowlog-log-slower-than", &slow),

@@ -101,7 +101,7 @@ impl<'a> Db<'a> {
         let mut draft = draft(store.values(), stamp);
         draft.limit_strings(limits.value);
         Self {
-            size_of_others: store.data_size() - draft.size(),
+            size_of_others: store.live_size() - store.values().live_size(),
             draft,
             database: 0,
             store,
@@ -125,12 +125,13 @@ impl<'a> Db<'a> {
             return;
         }
         let new = if self.draft.is_for_reads() { Draft::for_reads } else { Draft::for_writes };
-        let mut draft = match self.others.remove(&database) {
-            Some(draft) => draft,
-            None => new(self.store.database(database), self.stamp),
+        let values = self.store.database(database);
+        let (counted, mut draft) = match self.others.remove(&database) {
+            Some(draft) => (draft.size(), draft),
+            None => (values.live_size(), new(values, self.stamp)),
         };
         draft.limit_strings(self.limits.value);
-        self.size_of_others = self.size() - draft.size();
+        self.size_of_others = self.size() - counted;
         self.others.insert(self.database, mem::replace(&mut self.draft, draft));
         self.database = database;
         self.has_further_databases = true;
@@ -146,6 +147,12 @@ impl<'a> Db<'a> {
         let effect = self.others_cleared_at.and_then(|at| self.draft.effects().get(at));
         let others = if effect == Some(&Effect::ClearOthers) { 0 } else { self.size_of_others };
         others + self.draft.size()
+    }
+
+    /// Returns how much a command that takes jobs may add to a database with a limit.
+    pub fn room_for_workers(&self) -> Option<usize> {
+        let quota = self.host.shared.quotas.get(self.database)?;
+        Some(quota.limit_for_workers().saturating_sub(self.draft.size()))
     }
 
     /// Clears all databases but the selected one. No other request may follow in this execution.

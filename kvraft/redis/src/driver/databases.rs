@@ -86,7 +86,7 @@ impl Driver {
         let mut figures = Vec::new();
         for Usage { database, bytes, quota, .. } in self.usages(store) {
             let mut line = format!("bytes={bytes}");
-            if let Some(Quota { limit, evicted_keys, refusals }) = quota {
+            if let Some(Quota { limit, evicted_keys, refusals, .. }) = quota {
                 let _ = write!(
                     line,
                     ",limit={},policy={},evicted_keys={},refusals={}",
@@ -107,7 +107,7 @@ impl Driver {
         for database in 0..DATABASES {
             let values = store.database(database);
             let (keys, bytes) =
-                if store.serves(database) { (values.len(), values.size()) } else { (0, 0) };
+                if store.serves(database) { (values.len(), values.live_size()) } else { (0, 0) };
             let quota = self.shared.quotas.get(database);
             if bytes > 0 || quota.is_some() {
                 usages.push(Usage { database, keys, bytes, quota });

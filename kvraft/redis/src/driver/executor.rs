@@ -377,7 +377,7 @@ impl<'a> Executor<'a> {
             && !draft.is_for_reads()
         {
             let writes = Writes { first_effect, size_before, has_consumed: spent.has_consumed };
-            spent.effect_bytes += quota.make_room(draft, writes)?;
+            spent.effect_bytes += quota.make_room(draft, writes, self.now)?;
         }
         Ok(())
     }

@@ -84,7 +84,7 @@ impl<M: Machine> Port<M> {
                 let why = "a client may only send calls and queries";
                 writer.error(&ErrorReply::Denied.with(&[why]));
             }
-            (b"info", _) => inspector::info(command, node, writer),
+            (b"info", _) => writer.text(&inspector::info(command, node)),
             (b"members", _) => inspector::members(command, node, writer),
             (b"bgsave", _) => inspector::save(command, node, writer),
             (b"backupdone", _) => inspector::backup_done(node, writer),

@@ -29,6 +29,7 @@ mod identity;
 mod import;
 mod info;
 #[cfg(unix)]
+mod live_data;
 mod machine;
 #[cfg(unix)]
 mod members;

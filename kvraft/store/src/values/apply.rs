@@ -44,9 +44,9 @@ impl Values {
         depth: u8,
     ) -> Result<Response, Failure> {
         self.free_replaced(2);
-        if self.deadlines.expired() > 0
+        if self.deadlines.expired().keys > 0
             && let Scope::Key(key) = command.scope()
-            && self.deadlines.is_expired(key)
+            && self.is_expired(key)
             && !command.is_read()
         {
             self.remove(key);
@@ -127,7 +127,7 @@ impl Values {
     }
 
     fn has_version(&self, key: &[u8], version: i64) -> bool {
-        self.versions.get(key) == Some(version) && !self.deadlines.is_expired(key)
+        self.versions.get(key) == Some(version) && !self.is_expired(key)
     }
 
     fn delete_all(&mut self) {
@@ -138,7 +138,7 @@ impl Values {
 
     /// Fails only for an effect that no draft has made.
     fn apply_effect(&mut self, effect: &Effect) -> Result<(), Failure> {
-        if let Some(key) = effect.key().filter(|key| self.deadlines.is_expired(key)) {
+        if let Some(key) = effect.key().filter(|key| self.is_expired(key)) {
             self.remove(key);
         }
         match (effect, effect.key().zip(Edit::of(effect))) {
@@ -147,7 +147,7 @@ impl Values {
             }
             (Effect::Copy { from, key, .. }, _) => {
                 let Some(value) = self.value(from).cloned() else { return Ok(()) };
-                let deadline = self.deadlines.get(from);
+                let deadline = self.map.deadline(from);
                 self.change(key, Edit::Copy(&value), Expires::Never)?;
                 self.set_deadline(key, deadline);
             }
@@ -163,7 +163,7 @@ impl Values {
         limit: u32,
         budget: &mut ResponseBudget<'_>,
     ) -> Result<Response, Failure> {
-        let rest = self.blocks.keys(&self.map, after, self.deadlines.expired_up_to());
+        let rest = self.map.mostly_live_keys(after, self.deadlines.now());
         let (keys, next) = self.page(rest, !budget.is_remembered, limit);
         budget.take(keys.iter().map(|key| size_of(key, 0)).sum())?;
         Ok(Response::Keys { keys, is_last: next.is_none() })

@@ -156,7 +156,7 @@ impl Backlog {
                 }
             };
             self.walked_bytes += effect.size();
-            return Some(Change { effect, deadline: values.deadlines.get(&key) });
+            return Some(Change { effect, deadline: values.map.deadline(&key) });
         }
     }
 
@@ -270,7 +270,7 @@ impl Values {
             return Ok(());
         };
         self.change_within(key, edit, Expires::Keep, MAX_LARGE_VALUE)?;
-        if change.deadline != self.deadlines.get(key) {
+        if change.deadline != self.map.deadline(key) {
             self.set_deadline(key, change.deadline);
         }
         Ok(())

@@ -9,6 +9,7 @@ mod patch;
 mod victims;
 
 use super::deadlines::{changed_deadline, rounded_down};
+use super::key_map::{self, LeastRecentlyUsed};
 use super::{
     Collection, Edit, ResponseBudget, Shape, Table, Value, Values, integer, numbers, size_of,
 };
@@ -26,6 +27,9 @@ use std::iter;
 use std::ops::Bound;
 
 pub use victims::Victims;
+
+/// The versions of keys begin with 1.
+const NO_VERSION: i64 = 0;
 
 /// How many searches in the store a draft remembers.
 const CACHED_SEARCHES: usize = 16;
@@ -49,6 +53,8 @@ pub struct Draft<'a> {
     max_string: usize,
     effects: Vec<Effect>,
     size: usize,
+    /// The keys of `base` that eviction hasn't passed yet.
+    evictable: LeastRecentlyUsed<'a, Value>,
 }
 
 /// What a key has in the overlay.
@@ -112,8 +118,10 @@ impl Contents<'_> {
 /// The result of a search in the store. The value may have expired.
 struct Search<'a> {
     key: Vec<u8>,
-    value: Option<&'a Value>,
+    found: Option<Stored<'a>>,
 }
+
+type Stored<'a> = key_map::Entry<'a, Value>;
 
 impl<'a> Draft<'a> {
     /// Creates a draft for effects that will be logged with this stamp. Replicas advance their
@@ -121,7 +129,7 @@ impl<'a> Draft<'a> {
     pub fn for_writes(base: &'a Values, stamp: Stamp) -> Self {
         let mut draft = Self::for_reads(base, stamp);
         draft.now = rounded_down(draft.clock.advance(stamp));
-        Self { is_for_reads: false, ..draft }
+        Self { is_for_reads: false, size: draft.size_of_base(), ..draft }
     }
 
     /// Creates a draft whose time is that of the log. A read logs no stamp, so it must not decide
@@ -139,7 +147,8 @@ impl<'a> Draft<'a> {
             is_for_reads: true,
             max_string: MAX_VALUE,
             effects: Vec::new(),
-            size: base.size,
+            size: base.live_size(),
+            evictable: base.map.least_recently_used(),
         }
     }
 
@@ -164,10 +173,14 @@ impl<'a> Draft<'a> {
         self.effects
     }
 
-    /// Returns the [size](Values::size) that the store has after the effects.
+    /// Returns the [size](Values::live_size) that the store has after the effects.
     #[inline]
     pub fn size(&self) -> usize {
         self.size
+    }
+
+    fn size_of_base(&self) -> usize {
+        self.base.size - self.base.deadlines.expired_by(self.now).bytes
     }
 
     /// Undoes all effects but the first `kept`. The overlay has no undo log, because this is rare:
@@ -178,7 +191,8 @@ impl<'a> Draft<'a> {
         }
         self.changed.clear();
         self.is_cleared = false;
-        self.size = self.base.size;
+        self.size = self.size_of_base();
+        self.evictable = self.base.map.least_recently_used();
         for effect in std::mem::take(&mut self.effects).into_iter().take(kept) {
             self.add(effect).expect("it has been added before");
         }
@@ -189,7 +203,24 @@ impl<'a> Draft<'a> {
     pub fn get(&self, key: &[u8]) -> Option<&Value> {
         match self.changed.get(key) {
             Some(entry) => entry.as_ref().map(|it| it.value.value()),
-            None => self.in_base(key).map(|(value, _)| value),
+            None => Some(self.base.read(self.in_base(key)?)),
+        }
+    }
+
+    /// Like [`get`](Self::get), but isn't a use of the key, which would defer its eviction.
+    pub fn inspect(&self, key: &[u8]) -> Option<&Value> {
+        match self.changed.get(key) {
+            Some(entry) => entry.as_ref().map(|it| it.value.value()),
+            None => Some(self.in_base(key)?.value()),
+        }
+    }
+
+    /// Returns whether a key has a value. That isn't a use, and copies nothing.
+    #[inline]
+    pub fn exists(&self, key: &[u8]) -> bool {
+        match self.changed.get(key) {
+            Some(entry) => entry.is_some(),
+            None => self.in_base(key).is_some(),
         }
     }
 
@@ -219,33 +250,29 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Returns the value and the deadline of a key in the store, unless it has expired or was
-    /// cleared.
+    /// Finds a key in the store, unless it has expired or was cleared.
     #[inline]
-    fn in_base(&self, key: &[u8]) -> Option<(&'a Value, Option<u64>)> {
+    fn in_base(&self, key: &[u8]) -> Option<Stored<'a>> {
         if self.is_cleared {
             return None;
         }
-        let value = self.search(key)?;
-        self.base.on_read(key);
-        let deadline = self.base.deadlines.get(key);
-        is_alive(deadline, self.now).then_some((value, deadline))
+        self.search(key).filter(|it| !it.is_expired(self.now))
     }
 
     /// Looks for a key in the store. That can't change while the draft borrows it, so the cache is
     /// never outdated.
     #[inline]
-    fn search(&self, key: &[u8]) -> Option<&'a Value> {
+    fn search(&self, key: &[u8]) -> Option<Stored<'a>> {
         // A cheap hash is enough: a collision only costs a search.
         let hash = key.len() + key.last().map_or(0, |it| usize::from(*it));
         let mut cache = self.cache.borrow_mut();
         let cached = cache[hash % CACHED_SEARCHES]
-            .get_or_insert_with(|| Search { key: key.into(), value: self.base.map.get(key) });
+            .get_or_insert_with(|| Search { key: key.into(), found: self.base.map.entry(key) });
         if cached.key != key {
             key.clone_into(&mut cached.key);
-            cached.value = self.base.map.get(key);
+            cached.found = self.base.map.entry(key);
         }
-        cached.value
+        cached.found
     }
 
     /// Adds an effect. Fails, and changes nothing, if a key or a string would be too long.
@@ -277,7 +304,10 @@ impl<'a> Draft<'a> {
         let entry = if let Some(entry) = self.changed.get_mut(key) {
             entry
         } else {
-            let borrowed = |(value, deadline)| Entry { value: Contents::Borrowed(value), deadline };
+            let borrowed = |it: Stored<'a>| Entry {
+                value: Contents::Borrowed(it.value()),
+                deadline: it.deadline(),
+            };
             let entry = self.in_base(key).map(borrowed);
             self.changed.entry(key.clone()).or_insert(entry)
         };
@@ -309,15 +339,18 @@ impl<'a> Draft<'a> {
     /// changes or expires, but knows nothing yet of what has happened in the draft.
     fn has_version(&self, key: &Bytes, version: i64) -> bool {
         let has_changed = self.is_cleared || self.changed.contains_key(key);
-        let has_expired = !is_alive(self.base.deadlines.get(key), self.now);
+        let has_expired = !is_alive(self.base.map.deadline(key), self.now);
         !has_changed && !has_expired && self.base.versions.get(key) == Some(version)
     }
 
-    /// Does a command that contains no others. A draft can't give versions, so `Watch` fails.
+    /// Does a command that contains no others.
     pub fn run(&mut self, command: &Command) -> Response {
         let result = match command {
             Command::TimeLeft { key, .. } => Ok(self.time_left(key, self.stamp)),
             Command::Clear => self.add(Effect::Clear).map(|()| Response::Stored),
+            // A draft can't give versions, so servers send `WATCH` separately. Those of version
+            // 0.6.0 don't if only their leader has a limit. The key then counts as changed.
+            Command::Watch { .. } => Ok(Response::Integer(NO_VERSION)),
             Command::Count => Ok(integer(self.count())),
             Command::Scan { after, limit } => Ok(self.scan(after.as_deref(), *limit as usize)),
             command => self.run_single(command, &mut ResponseBudget::unlimited()),
@@ -330,7 +363,7 @@ impl<'a> Draft<'a> {
         if self.is_cleared {
             return in_overlay;
         }
-        let in_base = self.base.len() - self.base.deadlines.expiring_by(self.now);
+        let in_base = self.base.map.len() - self.base.deadlines.expired_by(self.now).keys;
         let overlaid = self.changed.keys().filter(|key| self.in_base(key).is_some()).count();
         in_overlay + in_base - overlaid
     }
@@ -350,11 +383,12 @@ impl<'a> Draft<'a> {
 
     /// Iterates over the keys after this one, in order.
     pub fn keys<'b>(&'b self, after: Option<&'b [u8]>) -> impl Iterator<Item = &'b Bytes> {
-        let Values { blocks, map, deadlines, .. } = self.base;
+        let map = &self.base.map;
         let is_visible = |key: &&Bytes| {
-            !self.changed.contains_key(*key) && is_alive(deadlines.get(key), self.now)
+            !self.changed.contains_key(*key) && is_alive(map.deadline(key), self.now)
         };
-        let of_base = if self.is_cleared { None } else { Some(blocks.keys(map, after, self.now)) };
+        let of_base =
+            if self.is_cleared { None } else { Some(map.mostly_live_keys(after, self.now)) };
         let mut of_base = of_base.into_iter().flatten().filter(is_visible).peekable();
 
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
@@ -403,6 +437,10 @@ impl Table for Draft<'_> {
         self.get(key)
     }
 
+    fn exists(&self, key: &[u8]) -> bool {
+        Draft::exists(self, key)
+    }
+
     fn shape(&self, key: &[u8]) -> Shape {
         Draft::shape(self, key)
     }
@@ -410,7 +448,7 @@ impl Table for Draft<'_> {
     fn deadline(&self, key: &[u8]) -> Option<u64> {
         match self.changed.get(key) {
             Some(entry) => entry.as_ref()?.deadline,
-            None => self.in_base(key)?.1,
+            None => self.in_base(key)?.deadline(),
         }
     }
 

@@ -9,9 +9,7 @@
 //! store, and refuse the same writes.
 
 use super::chunks::{self, Chunks, MAX_EXCESS};
-use super::{
-    Blocks, Collection, Edit, OVERHEAD, Replaced, Value, Values, Versions, resize, size_of,
-};
+use super::{Collection, Edit, Footprint, OVERHEAD, Replaced, Value, Values, Versions, resize};
 use crate::rows::ROW_OVERHEAD;
 use kvraft_rsm::ClusterClock;
 use labgob::Bytes;
@@ -157,7 +155,7 @@ impl Values {
     /// Returns what `Serialize` leaves out: the [head](Self::head), if there is one, and the
     /// deadlines of all keys.
     pub(crate) fn save_rest(&self) -> Vec<u8> {
-        let of = |key: &Bytes| self.deadlines.get(key);
+        let of = |key: &Bytes| self.map.deadline(key);
         self.head().map_or(Vec::new(), |head| {
             labgob::encode(&(head, self.map.keys().map(of).collect::<Vec<_>>()))
         })
@@ -174,11 +172,10 @@ impl Values {
         let ((head, deadlines), rest) = labgob::decode_prefix::<(Head, Vec<Option<u64>>)>(bytes)?;
         check_number(&deadlines, self.map.len())?;
         self.set_head(head);
-        for (key, deadline) in self.map.keys().zip(deadlines) {
-            self.deadlines.set(key, deadline);
+        let keys: Vec<Bytes> = self.map.keys().cloned().collect();
+        for (key, deadline) in keys.iter().zip(deadlines) {
+            self.set_deadline(key, deadline);
         }
-        self.blocks = Blocks::of(&self.map, &self.deadlines);
-        self.set_policy(self.policy());
         Ok(rest)
     }
 
@@ -189,9 +186,7 @@ impl Values {
         if let Some(chunk) = chunks.next(min_bytes) {
             return Some(chunk);
         }
-        let (map, deadlines) = cleared
-            .as_ref()
-            .map_or((&self.map, &self.deadlines), |(map, deadlines)| (map, deadlines));
+        let map = cleared.as_ref().map_or(&self.map, |(map, _)| map);
         let start = last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let mut present = map.range((start, Bound::Unbounded)).peekable();
         let mut changed = old.iter().peekable();
@@ -215,7 +210,7 @@ impl Values {
                 (key, value.as_ref().map(|(value, deadline)| (value, *deadline)))
             } else {
                 let (key, value) = present.next().expect("it was there");
-                (key, Some((value, deadlines.get(key))))
+                (key, Some((value, map.deadline(key))))
             };
             end = Some(key);
             // Keys without an old value count too. Otherwise one call might go through a million of
@@ -289,18 +284,18 @@ impl Values {
             check_number(&deadlines, values.len())?;
         }
         for ((key, value), deadline) in values.into_iter().zip(deadlines) {
-            let old = self.map.get(&key).map(Value::size);
+            let entry = self.map.entry(&key);
+            let (old, before) = (entry.map(|it| it.value().size()), entry.map(Footprint::of));
             resize(&mut self.size, self.max_size, &key, old, value.size()).map_err(|failure| {
                 labgob::Error::Invalid(format!("the store exceeds a limit at {key:?}: {failure:?}"))
             })?;
             self.free_replaced(2);
-            let lengths = [old, Some(value.size())];
-            let deadlines = [self.deadlines.set(&key, deadline), deadline];
+            let after = Footprint::new(&key, &value, deadline);
             self.long_strings += usize::from(value.is_long_string());
             let old = self.map.insert(key.clone(), value);
             self.long_strings -= usize::from(old.as_ref().is_some_and(Value::is_long_string));
             self.collections -= usize::from(old.is_some_and(|it| it.is_collection()));
-            self.update_tables(&key, lengths, deadlines);
+            self.update_tables(&key, before, Some(after));
         }
         Ok(())
     }
@@ -322,15 +317,15 @@ impl Values {
             )));
         }
         self.free_replaced(2);
+        let before = self.map.entry(&key).map(Footprint::of);
         let old = self.map.remove(&key);
-        let before = old.as_ref().map(Value::size);
+        self.update_tables(&key, before, None);
         let value = edit.apply(old, &mut self.garbage).expect("it has rows");
-        self.size += size_of(&key, value.size()) - before.map_or(0, |it| size_of(&key, it));
+        let after = Footprint::new(&key, &value, deadline);
+        self.size += after.size - before.map_or(0, |it| it.size);
         self.collections += usize::from(offset == 0);
-        let (lengths, old_deadline) =
-            ([before, Some(value.size())], self.deadlines.set(&key, deadline));
         self.map.insert(key.clone(), value);
-        self.update_tables(&key, lengths, [old_deadline, deadline]);
+        self.update_tables(&key, None, Some(after));
         Ok(())
     }
 }

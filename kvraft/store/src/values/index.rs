@@ -3,9 +3,8 @@
 //! To sort a million keys into it takes longer than an election. So entries in the log add a few
 //! each, before the slots are created.
 
-use super::{
-    Blocks, Deadlines, KEYS_AT_ONCE, KeyMap, NEVER, Table, Value, Values, integer, size_of,
-};
+use super::deadlines::time_left;
+use super::{Footprint, KEYS_AT_ONCE, KeyMap, Table, Value, Values, integer, size_of};
 use crate::Response;
 use crate::properties::Walk;
 use crate::slots::{SLOTS, Slot, slot_of};
@@ -17,7 +16,7 @@ use std::ops::{Bound, Range};
 use std::time::Duration;
 
 /// How many deadlines one count of keys looks at, before it stops at the end of a slot.
-const DEADLINES_AT_ONCE: usize = 16 * KEYS_AT_ONCE;
+const DEADLINES_AT_ONCE: usize = 64 * KEYS_AT_ONCE;
 
 /// How many bytes of a key a [`SlotSize`] has.
 const SHOWN_BYTES: usize = 64;
@@ -48,35 +47,24 @@ struct Keys {
     sizes: KeyMap<u32>,
     /// The sum of `sizes`.
     size: usize,
-    blocks: Blocks,
 }
 
 impl Index {
-    /// Notes that a key has a value of this length. `change` is for [`Blocks::update`].
-    pub fn set(
-        &mut self,
-        key: &Bytes,
-        length: usize,
-        change: [Option<u64>; 2],
-        deadlines: &Deadlines,
-    ) {
-        let (keys, size) = (self.slots.entry(slot_of(key)).or_default(), size_of(key, length));
+    pub fn set(&mut self, key: &Bytes, Footprint { size, deadline }: Footprint) {
+        let keys = self.slots.entry(slot_of(key)).or_default();
         let old = keys.sizes.insert(key.clone(), size as u32);
+        keys.sizes.set_deadline(key, deadline);
         keys.size = keys.size + size - old.unwrap_or(0) as usize;
-        // An incomplete index may lack a key that isn't new.
-        let added = || [None, Some(deadlines.get(key).unwrap_or(NEVER))];
-        keys.blocks.update(key, old.map_or_else(added, |_| change), &keys.sizes, deadlines);
         for _ in 0..2 {
             self.replaced.pop_if(|keys| keys.sizes.pop_last().is_none());
         }
     }
 
-    pub fn remove(&mut self, key: &Bytes, change: [Option<u64>; 2], deadlines: &Deadlines) {
+    pub fn remove(&mut self, key: &Bytes) {
         let slot = slot_of(key);
         let Some(keys) = self.slots.get_mut(&slot) else { return };
         let Some(size) = keys.sizes.remove(key) else { return };
         keys.size -= size as usize;
-        keys.blocks.update(key, change, &keys.sizes, deadlines);
         if keys.sizes.is_empty() {
             self.slots.remove(&slot);
         }
@@ -85,14 +73,28 @@ impl Index {
     pub fn clear(&mut self) {
         self.replaced.extend(std::mem::take(&mut self.slots).into_values());
     }
+
+    /// Panics if one of its keys has another size or deadline in the map.
+    pub fn check_invariants(&self, map: &KeyMap<Value>) {
+        for Keys { sizes, size } in self.slots.values() {
+            let mut sum = 0;
+            for entry in sizes.entries() {
+                let own = Footprint { size: *entry.value() as usize, deadline: entry.deadline() };
+                let key = entry.key();
+                assert_eq!(Some(own), map.entry(key).map(Footprint::of), "{key:?} in the index");
+                sum += own.size;
+            }
+            assert_eq!(*size, sum, "the size of a slot");
+        }
+    }
 }
 
 impl Values {
     /// Makes an index of all keys, and keeps it from now on.
     pub(crate) fn begin_index(&mut self) {
         let index = self.index.get_or_insert_default();
-        for (key, value) in self.map.iter() {
-            index.set(key, value.size(), [None; 2], &self.deadlines);
+        for entry in self.map.entries() {
+            index.set(entry.key(), Footprint::of(entry));
         }
     }
 
@@ -107,11 +109,12 @@ impl Values {
         let index = self.index.get_or_insert_default();
         let start = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&**key));
         let mut rest = self.map.range((start, Bound::Unbounded));
-        let some = rest.by_ref().take(KEYS_AT_ONCE);
-        let last = some
-            .inspect(|(key, value)| index.set(key, value.size(), [None; 2], &self.deadlines))
-            .last();
-        rest.next().and(last).map(|(key, _)| key.clone())
+        let mut last = None;
+        for (key, value) in rest.by_ref().take(KEYS_AT_ONCE) {
+            index.set(key, Footprint::new(key, value, self.map.deadline(key)));
+            last = Some(key);
+        }
+        rest.next().and(last).cloned()
     }
 
     fn slots(&self, slots: &Range<Slot>) -> impl Iterator<Item = (&Slot, &Keys)> + use<'_> {
@@ -144,9 +147,9 @@ impl Values {
         let end = slots.end;
         let slots = slots.start.max(first.unwrap_or(0)).min(end)..end;
         let slots = self.index.iter().flat_map(move |index| index.slots.range(slots.clone()));
-        let now = self.deadlines.expired_up_to();
+        let now = self.deadlines.now();
         slots.flat_map(move |(slot, keys)| {
-            keys.blocks.keys(&keys.sizes, after.filter(|_| first == Some(*slot)), now)
+            keys.sizes.mostly_live_keys(after.filter(|_| first == Some(*slot)), now)
         })
     }
 
@@ -163,7 +166,8 @@ impl Values {
             let has_room = size < bytes.max(1);
             if has_room {
                 let value = self.map.get(key).and_then(Value::string).unwrap_or_default();
-                let left = self.deadlines.left(key, Stamp::default());
+                let left =
+                    self.deadline(key).map(|it| time_left(self.clock(), it, Stamp::default()));
                 entries.push((key.clone(), value.into(), left));
                 size += size_of(key, value.len());
             }
@@ -203,11 +207,10 @@ impl Values {
             if deadlines >= DEADLINES_AT_ONCE {
                 return (integer(count), *slot);
             }
-            count += keys.sizes.len();
-            if self.deadlines.expired() > 0 {
-                for expired in keys.blocks.expired(self.deadlines.expired_up_to()) {
-                    (count, deadlines) = (count - expired, deadlines + 1);
-                }
+            let live = keys.sizes.count_live(self.deadlines.now());
+            count += live;
+            if live < keys.sizes.len() {
+                deadlines += keys.sizes.len();
             }
         }
         (integer(count), slots.end)

@@ -43,8 +43,11 @@ impl Shape {
 /// Both provide the methods without a body. The commands are written once, on top of these, so a
 /// command means the same alone and in a script.
 pub(super) trait Table {
-    /// Returns the value of a key that hasn't expired.
+    /// Returns the value of a key that hasn't expired. That is a use, which defers its eviction.
     fn value(&self, key: &[u8]) -> Option<&Value>;
+
+    /// Returns whether a key has a value. That isn't a use.
+    fn exists(&self, key: &[u8]) -> bool;
 
     /// Returns the type and the length of a key's value. Unlike [`value`](Self::value), this never
     /// makes a draft copy a string.
@@ -139,7 +142,7 @@ pub(super) trait Table {
                 let edit = Edit::Write { offset: *offset as usize, part: value };
                 integer(self.change(key, edit, Expires::Keep)?)
             }
-            Command::Exists { key } => integer(usize::from(self.shape(key) != Shape::Missing)),
+            Command::Exists { key } => integer(usize::from(self.exists(key))),
             Command::Length { key } => {
                 self.shape(key).length().map_or(Response::WRONG_TYPE, integer)
             }
@@ -193,8 +196,8 @@ pub(super) trait Table {
 
     /// Does a [`Command::TimeLeft`]. The negative numbers are those of `PTTL` in Redis.
     fn time_left(&self, key: &[u8], now: Stamp) -> Response {
-        Response::Integer(match (self.shape(key), self.deadline(key)) {
-            (Shape::Missing, _) => -2,
+        Response::Integer(match (self.exists(key), self.deadline(key)) {
+            (false, _) => -2,
             (_, None) => -1,
             (_, Some(deadline)) => {
                 time_left(self.clock(), deadline, now).as_millis().try_into().unwrap_or(i64::MAX)

@@ -1,8 +1,7 @@
-//! Takes the place of the four tables that only a whole store creates. Without one, [`Values`] has
+//! Takes the place of the three tables that only a whole store creates. Without one, `Values` has
 //! `None` for each, so their code needn't be compiled. No value of these types can exist.
 
-use super::{Deadlines, Edit, Replaced, Value, Values};
-use crate::policy::Policy;
+use super::{Edit, Footprint, Replaced, Value};
 use labgob::Bytes;
 use std::convert::Infallible;
 
@@ -39,43 +38,15 @@ impl Frozen {
 pub(super) enum Index {}
 
 impl Index {
-    pub fn set(&mut self, _: &Bytes, _: usize, _: [Option<u64>; 2], _: &Deadlines) {
+    pub fn set(&mut self, _: &Bytes, _: Footprint) {
         match *self {}
     }
 
-    pub fn remove(&mut self, _: &Bytes, _: [Option<u64>; 2], _: &Deadlines) {
+    pub fn remove(&mut self, _: &Bytes) {
         match *self {}
     }
 
     pub fn clear(&mut self) {
         match *self {}
     }
-}
-
-#[derive(Clone)]
-pub(super) enum Recency {}
-
-impl Recency {
-    pub fn on_change(&self, _: &Bytes, _: bool, _: bool) {
-        match *self {}
-    }
-
-    pub fn on_clear(&mut self) {
-        match *self {}
-    }
-
-    pub fn free_some(&mut self) {
-        match *self {}
-    }
-}
-
-#[expect(clippy::unused_self, reason = "those of `recency.rs` use it")]
-impl Values {
-    pub(super) fn on_read(&self, _: &[u8]) {}
-
-    pub(super) fn policy(&self) -> Policy {
-        Policy::NoEviction
-    }
-
-    pub(super) fn set_policy(&mut self, _: Policy) {}
 }

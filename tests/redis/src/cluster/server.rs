@@ -96,6 +96,7 @@ impl Machine {
     ) {
         self.step(cx, |cx| step(server, cx));
         server.server().check_invariants(cx.disk);
+        server.server().service().service().check_invariants();
     }
 
     /// Runs a step of the server, in which its group is alone.

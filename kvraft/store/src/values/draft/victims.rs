@@ -1,85 +1,91 @@
 //! Chooses the keys to evict, and deletes them in a draft.
 
-use super::{Draft, Entry, is_alive, size_of};
+use super::{Draft, LeastRecentlyUsed, Value, size_of};
 use crate::calls::Effect;
-use crate::policy::Policy;
 use labgob::Bytes;
 use std::collections::BTreeSet;
+use std::mem;
 
 /// Keys to evict.
-#[derive(Default)]
-pub struct Victims {
-    keys: BTreeSet<Bytes>,
-    /// Their size.
+pub struct Victims<'a> {
+    keys: Vec<Bytes>,
+    /// The size of those that haven't expired.
     pub bytes: usize,
     /// How many of them haven't expired.
     pub alive: u64,
+    /// The store's keys that were used later.
+    rest: LeastRecentlyUsed<'a, Value>,
 }
 
-impl Victims {
-    fn add(&mut self, key: &Bytes, value_bytes: usize, is_alive: bool) {
-        if self.keys.insert(key.clone()) {
-            self.bytes += size_of(key, value_bytes);
-            self.alive += u64::from(is_alive);
-        }
+impl Victims<'_> {
+    fn add(&mut self, key: &Bytes, value_bytes: usize) {
+        self.keys.push(key.clone());
+        self.bytes += size_of(key, value_bytes);
+        self.alive += 1;
     }
 }
 
-impl Draft<'_> {
-    /// Returns the size of the largest key that the effects from this one on have written.
-    pub fn largest_written(&self, first_effect: usize) -> usize {
-        let sizes = self.written(first_effect).map(|(key, it)| size_of(key, it.value.size()));
-        sizes.max().unwrap_or(0)
+impl<'a> Draft<'a> {
+    /// Returns the size of the keys that the effects from this one on have written.
+    pub fn written_size(&self, first_effect: usize) -> usize {
+        let size = |key| Some(size_of(key, self.changed.get(key)?.as_ref()?.value.size()));
+        self.written(first_effect).into_iter().filter_map(|key| size(&**key)).sum()
     }
 
     /// Returns the least recently used keys that have `wanted` bytes together, or all that the
-    /// policy allows. It spares the last key that the effects from this one on have written.
-    pub fn victims(&self, policy: Policy, wanted: usize, first_effect: usize) -> Victims {
-        let mut victims = Victims::default();
-        if policy == Policy::NoEviction {
-            return victims;
-        }
-        if !self.is_cleared
-            && let Some(recency) = &self.base.recency
+    /// policy allows. It spares the keys that the effects from this one on have written.
+    pub fn victims(&mut self, wanted: usize, first_effect: usize) -> Victims<'a> {
+        let rest = mem::replace(&mut self.evictable, self.base.map.least_recently_used());
+        let mut victims = Victims { keys: Vec::new(), bytes: 0, alive: 0, rest };
+        while victims.bytes < wanted
+            && !self.is_cleared
+            && let Some(entry) = victims.rest.next()
         {
             // A changed key may have lost its TTL, so only the overlay can tell about it.
-            for key in recency.order().oldest_first().filter(|it| !self.changed.contains_key(*it)) {
-                if victims.bytes >= wanted {
-                    return victims;
-                }
-                let value = self.base.map.get(key).expect("the order has only keys of the map");
-                victims.add(key, value.size(), is_alive(self.base.deadlines.get(key), self.now));
+            if self.changed.contains_key(entry.key()) {
+                continue;
+            }
+            if entry.is_expired(self.now) {
+                // That makes no room, but later writes needn't step over the key again.
+                victims.keys.push(entry.key().clone());
+            } else {
+                victims.add(entry.key(), entry.value().size());
             }
         }
-        // A pipeline can write more than the whole limit.
-        let spared = self.written(first_effect).next_back().map(|(key, _)| key);
-        for (key, entry) in self.written(0) {
-            if victims.bytes >= wanted {
-                break;
-            }
-            if Some(key) != spared && policy.may_evict(entry.deadline.is_some()) {
-                victims.add(key, entry.value.size(), true);
-            }
+        if victims.bytes < wanted {
+            self.add_changed_victims(&mut victims, wanted, first_effect);
         }
         victims
     }
 
+    /// Adds keys that only the effects before `end` have written, by their last write.
+    fn add_changed_victims(&self, victims: &mut Victims<'_>, wanted: usize, end: usize) {
+        let mut seen = self.written(end);
+        let keys = self.effects[..end].iter().rev().filter_map(Effect::key);
+        let latest_first: Vec<&Bytes> = keys.filter(|key| seen.insert(key)).collect();
+        for key in latest_first.into_iter().rev() {
+            if victims.bytes < wanted
+                && let Some(Some(entry)) = self.changed.get(key)
+                && self.base.policy.may_evict(entry.deadline.is_some())
+            {
+                victims.add(key, entry.value.size());
+            }
+        }
+    }
+
     /// Deletes the keys that were just chosen. Returns the size of these effects.
-    pub fn evict(&mut self, victims: Victims) -> usize {
-        let (size, mut effect_bytes) = (self.size - victims.bytes, 0);
+    pub fn evict(&mut self, victims: Victims<'a>) -> usize {
+        let mut effect_bytes = 0;
         for key in victims.keys {
             let effect = Effect::Delete { key };
             effect_bytes += effect.size();
             self.add(effect).expect("a deletion exceeds no limit");
         }
-        // To `add`, an expired key is missing. But it takes room until this effect frees it.
-        self.size = size;
+        self.evictable = victims.rest;
         effect_bytes
     }
 
-    /// Iterates over the keys of the effects from this one on, unless they are deleted.
-    fn written(&self, first: usize) -> impl DoubleEndedIterator<Item = (&Bytes, &Entry<'_>)> {
-        let keys = self.effects[first..].iter().filter_map(Effect::key);
-        keys.filter_map(|key| Some((key, self.changed.get(key)?.as_ref()?)))
+    fn written(&self, first_effect: usize) -> BTreeSet<&Bytes> {
+        self.effects[first_effect..].iter().filter_map(Effect::key).collect()
     }
 }

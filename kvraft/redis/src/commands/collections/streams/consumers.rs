@@ -6,10 +6,14 @@ use super::id::Id;
 use super::layout::{Consumer, Delivery, Group, Path, Stream};
 use crate::draft::db::Db;
 use crate::draft::reply::Done;
+use kvraft_store::internal::calls::ROW_OVERHEAD;
 use labgob::Bytes;
 
 /// An idle consumer's polls reach the log only when its last one there is this old.
 const SEEN_INTERVAL_MS: u64 = 5_000;
+
+/// About what a row of a delivery has beside the names: its id, time and count.
+const DELIVERY_BYTES: usize = 32;
 
 /// The names of a consumer, its group and its stream. None of them needs to exist.
 #[derive(Clone, Copy)]
@@ -55,6 +59,14 @@ impl<'a> Reader<'a> {
 
     fn put(self, db: &mut Db<'_>, consumer: Consumer) -> Done {
         Path::consumer(self.group, self.consumer).put(db, self.key, &consumer)
+    }
+
+    /// Returns how many new entries the consumer may get at once. Their deliveries take up to half
+    /// of the room in a database with a limit, so that other consumers get entries too.
+    pub fn max_deliveries(self, db: &Db<'_>) -> usize {
+        let Some(room) = db.room_for_workers() else { return usize::MAX };
+        let row = self.group.len() + self.consumer.len() + DELIVERY_BYTES + ROW_OVERHEAD;
+        (room / 2 / (2 * row)).max(1)
     }
 
     /// Makes the consumer the owner of an entry, which has then been delivered `count` times.

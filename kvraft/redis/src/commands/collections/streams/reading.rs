@@ -168,7 +168,10 @@ impl<'a> Query<'a> {
     fn read_undelivered(&self, db: &mut Db<'_>, reader: Reader<'_>, out: &mut Out) -> Done<bool> {
         let stream = Stream::of(db, reader.key)?;
         let mut group = reader.find_group(db)?;
-        let places = self.places_after(stream, group.last);
+        let mut places = self.places_after(stream, group.last);
+        if !self.skips_deliveries {
+            places.end = places.start + places.len().min(reader.max_deliveries(db));
+        }
         if places.is_empty() {
             reader.mark_seen(db)?;
             return Ok(false);
