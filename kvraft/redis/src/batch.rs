@@ -10,10 +10,10 @@
 //! - Reads that don't fit into the response are sent again.
 //! - A full store refuses a request as a whole. Commands that need no room are sent again, and so
 //!   are those after a deletion.
-//! - So does a database's limit. Its refused commands are sent again in shorter requests.
 //! - If its slots have moved, a group refuses a request that has no route. The request is sent
 //!   again with a route.
-//! - The leader may answer only the first items of a request with calls. The others are sent again.
+//! - The leader may answer only the first items of a request with calls, or with
+//!   [marked units](crate::units). The others are sent again.
 
 mod commands;
 mod exchange;
@@ -79,8 +79,6 @@ pub(crate) struct Batch {
     lengths: Option<Lengths>,
     /// See [`packing::Facts::is_full`].
     is_full: bool,
-    /// How many items the next request can have, after a database's limit has refused one.
-    max_items: Option<usize>,
     /// Whether the errors of scripts get a code of their own. A script can return any text, so its
     /// client couldn't tell them from those of the cluster otherwise. Later batches keep this.
     pub marks_script_errors: bool,
@@ -122,6 +120,8 @@ enum Stage {
 enum RequestKind {
     /// As many as can share it.
     Packed,
+    /// The same, with a [marker](crate::units) at its end.
+    Marked,
     /// Only the first unanswered item, which reads more than the store's fixed limit allows.
     LongRead,
 }

@@ -37,6 +37,7 @@
 //! | `shared`, `scripts`, [`cursors`] | what all connections of a server share |
 //! | `clients`, `mailbox` | who is connected, and what the hub has for each client |
 //! | [`users`], `failed_logins` | who may connect |
+//! | `units` | says which commands of a request the leader does together |
 //! | `quotas` | evicts keys or refuses writes, in a database with a limit |
 //! | `sentinel`, `stats` | what a server remembers for `SENTINEL`, `INFO` and `SLOWLOG` |
 //! | `limits`, `meaning`, `internal_names`, `double`, `errors`, [`glob`] | small shared parts |
@@ -87,6 +88,7 @@ mod stats;
 mod sweep;
 mod table;
 mod times;
+mod units;
 pub mod users;
 
 pub use connection::Connection;

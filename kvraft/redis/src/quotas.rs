@@ -82,7 +82,7 @@ impl Quota {
         let wanted = if can_fit { (size - limit).min(growth + CATCH_UP_BYTES) } else { 0 };
         let victims = draft.victims(wanted, first_effect);
         let allowed = if has_consumed { self.limit_for_workers() } else { limit };
-        if size - victims.bytes > size_before.max(allowed) {
+        if size.saturating_sub(victims.bytes) > size_before.max(allowed) {
             self.on_refusal(now, size_before);
             return Err(Failure::Full);
         }
@@ -101,7 +101,7 @@ impl Quota {
             self.next_warning.set(now + WARNING_INTERVAL);
             let DatabaseLimit { database, bytes, policy } = self.limit;
             log::warn!(
-                "database {database} has {size} bytes, and has refused a request that would exceed \
+                "database {database} has {size} bytes, and has refused a write that would exceed \
                  its --database-limit of {bytes} bytes ({}). Delete keys, or raise the limit",
                 policy.name()
             );

@@ -78,6 +78,10 @@ impl Envelope {
     /// A command and a response that never leave their server: see the store's `group/pin.rs`.
     pub const PIN: u32 = 9;
 
+    /// A command that says where the units of its request end: see `units.rs` of `kvraft-redis`. It
+    /// needs no level.
+    pub const UNITS: u32 = 13;
+
     /// Encodes a body.
     pub fn new(kind: u32, body: &impl Serialize) -> Self {
         Self { kind, body: labgob::encode(body).into() }

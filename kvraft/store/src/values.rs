@@ -364,7 +364,7 @@ impl Values {
 
     /// Returns how many of the keys will expire.
     pub fn expiring(&self) -> usize {
-        self.deadlines.len() - self.deadlines.expired().keys
+        self.deadlines.all().keys - self.deadlines.expired().keys
     }
 
     /// Stops the clock if no key has a deadline. A snapshot then doesn't have it either.

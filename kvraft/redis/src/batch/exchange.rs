@@ -6,6 +6,7 @@ use super::{Batch, Once, RequestKind, Stage};
 use crate::answer::{Answer, Offered, failure_of};
 use crate::meaning::{NEEDS_SCRIPT, is_unanswered};
 use crate::shared::Shared;
+use crate::units;
 use kvraft_host::NodeInfo;
 use kvraft_resp::ErrorReply;
 use kvraft_rsm::NoAnswer;
@@ -15,6 +16,10 @@ use kvraft_store::{Command, Failure, MAX_COMMAND, Response};
 use labgob::Bytes;
 use std::collections::BTreeSet;
 use std::{mem, slice};
+
+/// How many items a request to a database with a limit has, at most. The leader may leave some of
+/// them undone, and they are sent again.
+const MAX_MARKED: usize = 1_024;
 
 impl Batch {
     pub(super) fn is_pending(&self, item: &Item) -> bool {
@@ -39,8 +44,10 @@ impl Batch {
         // All commands of a further database have the same level.
         let level = if database == 0 { used_level } else { used_level.max(large::LEVEL) };
         let is_first_request = self.is_collecting();
-        let kind =
-            if let Stage::Between { next } = self.stage { next } else { RequestKind::Packed };
+        let mut kind = match self.stage {
+            Stage::Between { next: RequestKind::LongRead } => RequestKind::LongRead,
+            _ => RequestKind::Packed,
+        };
 
         let mut end = self.items.len();
         if kind == RequestKind::LongRead {
@@ -52,7 +59,9 @@ impl Batch {
             }
             let facts = Facts { lengths: self.lengths.as_ref(), ..facts };
             end = self.end_of_request(first, facts);
-            self.max_items = self.max_items.map(|it| it.saturating_mul(2));
+            if shared.selected_quota().is_some() {
+                end = end.min(first + MAX_MARKED);
+            }
         }
         if !is_first_request {
             for item in &mut self.items[first..end] {
@@ -71,6 +80,9 @@ impl Batch {
         if let Some(lengths) = &mut self.lengths {
             packing::grow(lengths, &command);
         }
+        if count > 1 && shared.selected_quota().is_some() && self.mark_units(&mut command, end) {
+            kind = RequestKind::Marked;
+        }
         let is_long = self.size > shared.large_request.get();
         if kind == RequestKind::LongRead || (is_long && self.may_be_large(shared)) {
             command = Command::Large(Box::new(command));
@@ -86,6 +98,24 @@ impl Batch {
             }
             _ => command,
         }
+    }
+
+    /// Adds a marker to the request for the items before `end`, if a limit may refuse some of them.
+    /// Returns whether it has.
+    fn mark_units(&self, request: &mut Command, end: usize) -> bool {
+        let items = self.items[self.answered..end].iter().filter(|item| self.is_pending(item));
+        let lengths: Vec<usize> = items.map(|item| self.open(item).count()).collect();
+        if lengths.len() < 2 || !request.stores() {
+            return false;
+        }
+        let marker = units::marker(&lengths);
+        if request.size() + marker.size() <= MAX_COMMAND
+            && let Command::All(commands) = request
+        {
+            commands.push(marker);
+            return true;
+        }
+        false
     }
 
     /// Returns whether the leader can run the batch beyond the store's fixed limits. It can't give
@@ -141,8 +171,7 @@ impl Batch {
     fn end_of_request(&self, first: usize, facts: Facts<'_>) -> usize {
         let mut request = Request::default();
         for (number, item) in self.pending(first) {
-            let is_too_long = self.max_items.is_some_and(|it| number - first >= it);
-            if is_too_long || !request.add(item, &self.commands[item.places.clone()], facts) {
+            if !request.add(item, &self.commands[item.places.clone()], facts) {
                 return number;
             }
         }
@@ -195,7 +224,7 @@ impl Batch {
             && let Ok(response) = &result
         {
             count = self.adopt_form_of(response);
-        } else if self.has_call
+        } else if (self.has_call || kind == RequestKind::Marked)
             && let Ok(response) = &mut result
         {
             (end, count) = self.shorten(end, count, response);
@@ -229,11 +258,10 @@ impl Batch {
                 self.take_responses(end, responses, |item| {
                     item.give_up(why, needs_upgrade, shared);
                 });
-                again = if kind == RequestKind::Packed && self.begins_with_long_read(end, shared) {
+                again = if kind != RequestKind::LongRead && self.begins_with_long_read(end, shared)
+                {
                     self.stage = Stage::Between { next: RequestKind::LongRead };
                     self.commands.open_in(places.clone()).collect()
-                } else if let Some(again) = self.halve_refused(end, shared) {
-                    again
                 } else {
                     self.choose_repeats(end)
                 };
@@ -402,23 +430,6 @@ impl Batch {
                 *place = response;
             }
         }
-    }
-
-    /// Returns the places to send again if a database's limit has refused items, and shortens the
-    /// next request. The leader can't see where a plain command or transaction ends, so it refuses
-    /// neighbours together. Only the refusal of a single item is final.
-    fn halve_refused(&mut self, end: usize, shared: &Shared) -> Option<Vec<usize>> {
-        shared.selected_quota()?;
-        let is_full = |at| self.failure(at) == Some(Failure::Full);
-        let request = self.items[self.answered..end].iter().filter(|it| self.is_pending(it));
-        let refused: Vec<&Item> = request.filter(|item| self.open(item).all(is_full)).collect();
-        let again = match refused.len() {
-            0 => return None,
-            1 => Vec::new(),
-            _ => refused.iter().flat_map(|item| self.open(item)).collect(),
-        };
-        self.max_items = Some(refused.len().div_ceil(2));
-        Some(again)
     }
 
     /// Returns the places of the commands that have failed only because of others in their request.

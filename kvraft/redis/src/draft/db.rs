@@ -149,10 +149,10 @@ impl<'a> Db<'a> {
         others + self.draft.size()
     }
 
-    /// Returns how much a command that takes jobs may add to a database with a limit.
-    pub fn room_for_workers(&self) -> Option<usize> {
+    /// Returns how much a command that takes jobs may add to a key, in a database with a limit.
+    pub fn room_for_workers(&self, key: &[u8]) -> Option<usize> {
         let quota = self.host.shared.quotas.get(self.database)?;
-        Some(quota.limit_for_workers().saturating_sub(self.draft.size()))
+        Some(quota.limit_for_workers().saturating_sub(self.draft.size_after_evictions(key)))
     }
 
     /// Clears all databases but the selected one. No other request may follow in this execution.

@@ -1,8 +1,7 @@
 //! Runs the requests of an execution at the leader.
 //!
-//! A request is a pipeline of *units*: calls, transactions with calls, and the runs of other
-//! commands between them. A unit is done wholly or not at all. The response to an `All` can end
-//! after any unit, and the client's server then sends the rest again.
+//! A request is a pipeline of [units](crate::units). The response to an `All` can end after any
+//! unit, and the client's server then sends the rest again.
 //!
 //! An offer doesn't count as a call: it shares a unit with the plain commands around it.
 
@@ -19,6 +18,7 @@ use crate::quotas::Writes;
 use crate::scripts::cache::Name;
 use crate::stats::SLOW;
 use crate::table;
+use crate::units::Units;
 use kvraft_resp::{ErrorReply, Writer};
 use kvraft_rsm::Stamp;
 use kvraft_rsm::internal::Execution;
@@ -258,7 +258,8 @@ impl<'a> Executor<'a> {
         let mut reply_bytes = 0;
         let mut needs_entry = false;
         let mut is_large = is_large_request;
-        for unit in commands.chunk_by(|a, b| !a.has_call() && !b.has_call()) {
+        let mut units = Units::of(commands);
+        while let Some(unit) = units.next() {
             if self.lacks_script(&unit[0]) {
                 responses.push(NEEDS_SCRIPT);
                 needs_entry = true;
@@ -272,7 +273,12 @@ impl<'a> Executor<'a> {
                 // An exceeded limit is final. A full store or an empty queue is not.
                 needs_entry |= matches!(&response, Response::Value(Some(reply)) if !is_null(reply));
                 responses.truncate(start);
+                // The sender repeats no marked unit that is too large, so the order is safe.
+                let goes_on = units.are_marked() && response == Response::Failed(Failure::Full);
                 responses.resize(start + unit.len(), response);
+                if goes_on && self.has_time() {
+                    continue;
+                }
                 break;
             }
             let spent = &self.db.spent;

@@ -72,6 +72,21 @@ fn each_write_of_a_pipeline_is_refused_alone() {
     let commands = "SETRANGE a 5999 x|SETRANGE b 5999 x|INCR c|DEL a|SETRANGE b 5999 x";
     let answers = pipeline(client, commands);
     assert!(answers.starts_with("6000|OOM") && answers.ends_with("|1|1|6000"), "{answers}");
+    assert!(pipeline(client, "SETRANGE a 20000 x|EXISTS a|DEL a").ends_with("|0|0"));
+}
+
+#[test]
+fn a_pipeline_may_write_more_than_a_cache_holds() {
+    let Limited { client, .. } = &mut start("--database-limit 0=10KB:allkeys-lru");
+    let writes: Vec<String> = (0..1_500).map(|it| format!("SETRANGE {it} 999 x")).collect();
+    assert!(pipeline(client, &writes.join("|")).split('|').all(|it| it == "1000"));
+    client.expect(&[("DBSIZE", "9"), ("EXISTS 1491 1499", "2")]);
+    assert!(client.ask("INFO memory").contains("evicted_keys=1491,refusals=0"));
+
+    client.expect(&[("XGROUP CREATE jobs workers 0 MKSTREAM", "OK")]);
+    repeat(client, 20, "'xadd', 'jobs', '*', 'body', i");
+    let entries = client.ask("XREADGROUP GROUP workers one STREAMS jobs >");
+    assert_eq!(entries.matches("body").count(), 20);
 }
 
 #[test]

@@ -29,6 +29,11 @@ impl Tally {
         self.keys += other.keys;
         self.bytes += other.bytes;
     }
+
+    fn remove_key(&mut self, size: usize) {
+        self.keys -= 1;
+        self.bytes -= size;
+    }
 }
 
 /// Counts keys by deadline, in milliseconds of cluster time. The map has the deadline of each key.
@@ -37,7 +42,7 @@ pub(super) struct Deadlines {
     /// The clock runs only while there are deadlines. So a state without them doesn't depend on the
     /// time.
     pub clock: ClusterClock,
-    len: usize,
+    all: Tally,
     /// The keys of each deadline that the clock hasn't reached.
     ahead: BTreeMap<u64, Tally>,
     expired: Tally,
@@ -45,12 +50,12 @@ pub(super) struct Deadlines {
 
 impl Deadlines {
     pub fn is_empty(&self) -> bool {
-        self.len == 0
+        self.all.keys == 0
     }
 
-    /// Returns the number of keys with deadlines, those that have expired included.
-    pub fn len(&self) -> usize {
-        self.len
+    /// Returns the keys with deadlines, those that have expired included.
+    pub fn all(&self) -> Tally {
+        self.all
     }
 
     /// Returns the keys that have expired and aren't freed yet.
@@ -72,25 +77,25 @@ impl Deadlines {
     #[inline]
     pub fn add(&mut self, Footprint { size, deadline }: Footprint) {
         let Some(deadline) = deadline else { return };
-        self.len += 1;
+        let one = Tally { keys: 1, bytes: size };
+        self.all.add(one);
         let is_ahead = deadline > self.now();
         let tally =
             if is_ahead { self.ahead.entry(deadline).or_default() } else { &mut self.expired };
-        tally.add(Tally { keys: 1, bytes: size });
+        tally.add(one);
     }
 
     /// Undoes [`add`](Self::add).
     #[inline]
     pub fn remove(&mut self, Footprint { size, deadline }: Footprint) {
         let Some(deadline) = deadline else { return };
-        self.len -= 1;
+        self.all.remove_key(size);
         let tally = match self.ahead.entry(deadline) {
             Entry::Vacant(_) => &mut self.expired,
             Entry::Occupied(last) if last.get().keys == 1 => &mut last.remove(),
             Entry::Occupied(tally) => tally.into_mut(),
         };
-        tally.keys -= 1;
-        tally.bytes -= size;
+        tally.remove_key(size);
     }
 
     /// Advances the clock, and returns how many keys expire by that.

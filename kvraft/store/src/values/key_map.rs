@@ -20,7 +20,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::{fmt, mem};
-use uses::{Shared, Uses};
+use uses::{Locked, Uses};
 
 pub(super) use uses::LeastRecentlyUsed;
 
@@ -40,7 +40,7 @@ pub(super) struct KeyMap<V> {
     leaves: BTreeMap<Bytes, Leaf<V>>,
     len: usize,
     by_deadline: Minima,
-    uses: Shared<Uses>,
+    uses: Locked<Uses>,
 }
 
 #[derive(Clone)]
@@ -52,7 +52,7 @@ struct Leaf<V> {
 #[derive(Clone, Default)]
 struct Columns {
     deadlines: Column,
-    uses: Shared<Column>,
+    uses: Locked<Column>,
 }
 
 /// A key in its map.
@@ -315,7 +315,7 @@ impl<V> Default for KeyMap<V> {
             leaves: BTreeMap::new(),
             len: 0,
             by_deadline: Minima::new(),
-            uses: Shared::default(),
+            uses: Locked::default(),
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use super::{Draft, LeastRecentlyUsed, Value, size_of};
 use crate::calls::Effect;
+use crate::policy::Policy;
+use crate::values::KEYS_AT_ONCE;
 use labgob::Bytes;
 use std::collections::BTreeSet;
 use std::mem;
@@ -9,7 +11,7 @@ use std::mem;
 /// Keys to evict.
 pub struct Victims<'a> {
     keys: Vec<Bytes>,
-    /// The size of those that haven't expired.
+    /// The room that they make.
     pub bytes: usize,
     /// How many of them haven't expired.
     pub alive: u64,
@@ -23,6 +25,15 @@ impl Victims<'_> {
         self.bytes += size_of(key, value_bytes);
         self.alive += 1;
     }
+
+    /// Deleting an expired key makes no room, but later writes needn't step over it again. A step
+    /// must stay short, so after thousands they count, and later writes evict what is too much.
+    fn add_expired(&mut self, key: &Bytes, value_bytes: usize) {
+        self.keys.push(key.clone());
+        if self.keys.len() - self.alive as usize > KEYS_AT_ONCE {
+            self.bytes += size_of(key, value_bytes);
+        }
+    }
 }
 
 impl<'a> Draft<'a> {
@@ -30,6 +41,18 @@ impl<'a> Draft<'a> {
     pub fn written_size(&self, first_effect: usize) -> usize {
         let size = |key| Some(size_of(key, self.changed.get(key)?.as_ref()?.value.size()));
         self.written(first_effect).into_iter().filter_map(|key| size(&**key)).sum()
+    }
+
+    /// Estimates the size after evicting all keys that the policy allows, except this one.
+    pub fn size_after_evictions(&self, spared: &[u8]) -> usize {
+        let deadlines = &self.base.deadlines;
+        let evictable = match self.base.policy {
+            Policy::NoEviction => 0,
+            Policy::AllKeysLru => self.size,
+            Policy::VolatileLru => deadlines.all().bytes - deadlines.expired_by(self.now).bytes,
+        };
+        let spared = self.inspect(spared).map_or(0, |it| size_of(spared, it.size()));
+        self.size.saturating_sub(evictable.saturating_sub(spared))
     }
 
     /// Returns the least recently used keys that have `wanted` bytes together, or all that the
@@ -46,13 +69,12 @@ impl<'a> Draft<'a> {
                 continue;
             }
             if entry.is_expired(self.now) {
-                // That makes no room, but later writes needn't step over the key again.
-                victims.keys.push(entry.key().clone());
+                victims.add_expired(entry.key(), entry.value().size());
             } else {
                 victims.add(entry.key(), entry.value().size());
             }
         }
-        if victims.bytes < wanted {
+        if victims.bytes < wanted && self.base.policy != Policy::NoEviction {
             self.add_changed_victims(&mut victims, wanted, first_effect);
         }
         victims
@@ -87,5 +109,27 @@ impl<'a> Draft<'a> {
 
     fn written(&self, first_effect: usize) -> BTreeSet<&Bytes> {
         self.effects[first_effect..].iter().filter_map(Effect::key).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Values;
+    use crate::values::{Edit, Table};
+    use kvraft_rsm::Stamp;
+
+    #[test]
+    fn a_small_write_deletes_only_some_of_many_expired_keys() {
+        let mut values = Values::default();
+        values.set_policy(Policy::AllKeysLru);
+        for number in 0..2 * KEYS_AT_ONCE {
+            let key = Bytes::from(&number.to_be_bytes());
+            values.change(&key, Edit::Put(b""), crate::Expires::Never).unwrap();
+            values.set_deadline(&key, Some(0));
+        }
+        values.check_invariants();
+        let victims = Draft::for_writes(&values, Stamp::default()).victims(1, 0);
+        assert_eq!((victims.keys.len(), victims.alive), (KEYS_AT_ONCE + 1, 0));
     }
 }

@@ -10,9 +10,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// What a read can change. A draft reads through a shared reference, and the store must be `Sync`.
 #[derive(Default)]
-pub struct Shared<T>(Mutex<T>);
+pub struct Locked<T>(Mutex<T>);
 
-impl<T> Shared<T> {
+impl<T> Locked<T> {
     pub fn lock(&self) -> MutexGuard<'_, T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -22,7 +22,7 @@ impl<T> Shared<T> {
     }
 }
 
-impl<T: Clone> Clone for Shared<T> {
+impl<T: Clone> Clone for Locked<T> {
     fn clone(&self) -> Self {
         Self(Mutex::new(self.lock().clone()))
     }

@@ -64,9 +64,10 @@ impl<'a> Reader<'a> {
     /// Returns how many new entries the consumer may get at once. Their deliveries take up to half
     /// of the room in a database with a limit, so that other consumers get entries too.
     pub fn max_deliveries(self, db: &Db<'_>) -> usize {
-        let Some(room) = db.room_for_workers() else { return usize::MAX };
+        let Some(room) = db.room_for_workers(self.key) else { return usize::MAX };
         let row = self.group.len() + self.consumer.len() + DELIVERY_BYTES + ROW_OVERHEAD;
-        (room / 2 / (2 * row)).max(1)
+        let both_rows = 2 * row;
+        (room / 2 / both_rows).max(1)
     }
 
     /// Makes the consumer the owner of an entry, which has then been delivered `count` times.

@@ -1,0 +1,52 @@
+//! Divides a request into *units*, each of which the leader does wholly or not at all.
+//!
+//! A call is a unit. Among plain commands, the leader can't see where a transaction or an `MSET`
+//! ends, so neighbours form one unit. A database's limit would refuse them together. So a server
+//! that knows of a limit ends its request with a *marker*, which has the lengths of the units. To a
+//! replica or an older leader, that is a read of no keys.
+
+use kvraft_rsm::internal::Envelope;
+use kvraft_store::Command;
+
+/// Returns the marker for units with these numbers of commands.
+pub fn marker(lengths: &[usize]) -> Command {
+    Command::from(Envelope::new(Envelope::UNITS, &lengths))
+}
+
+/// Iterates over the units of a request, without its marker.
+pub struct Units<'a> {
+    rest: &'a [Command],
+    lengths: Option<std::vec::IntoIter<usize>>,
+}
+
+impl<'a> Units<'a> {
+    #[inline]
+    pub fn of(commands: &'a [Command]) -> Self {
+        if let [rest @ .., last] = commands
+            && !rest.is_empty()
+            && let Ok(envelope) = Envelope::try_from(last)
+            && envelope.kind == Envelope::UNITS
+            && let Ok(lengths) = envelope.open::<Vec<usize>>()
+        {
+            return Self { rest, lengths: Some(lengths.into_iter()) };
+        }
+        Self { rest: commands, lengths: None }
+    }
+
+    pub fn are_marked(&self) -> bool {
+        self.lengths.is_some()
+    }
+}
+
+impl<'a> Iterator for Units<'a> {
+    type Item = &'a [Command];
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        let marked = self.lengths.as_mut().and_then(Iterator::next).unwrap_or(usize::MAX);
+        let longest = self.rest.get(..marked.max(1)).unwrap_or(self.rest);
+        let unit = longest.chunk_by(|a, b| !a.has_call() && !b.has_call()).next()?;
+        self.rest = &self.rest[unit.len()..];
+        Some(unit)
+    }
+}
