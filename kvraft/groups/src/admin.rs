@@ -62,6 +62,12 @@ pub trait Transport {
         None
     }
 
+    /// Returns a server's limit in bytes for each database that has one. No database is moved to a
+    /// group whose limit it would exceed. Added in version 0.7.0.
+    fn database_limits(&mut self, _server: &str) -> BTreeMap<u8, u64> {
+        BTreeMap::new()
+    }
+
     /// Returns the time since any fixed moment. Added in version 0.7.0.
     fn elapsed(&self) -> Duration {
         Duration::ZERO

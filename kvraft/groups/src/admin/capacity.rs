@@ -136,6 +136,45 @@ impl<T: Transport> Admin<T> {
                 self.check_size(&name, &group.servers, after).await?;
             }
         }
+        self.check_databases(now, plan, sizes)
+    }
+
+    /// Checks that no database moves to a lower limit that it exceeds. The next writes there would
+    /// evict its keys, or be refused.
+    fn check_databases(
+        &mut self,
+        now: &Overview,
+        plan: &Plan,
+        sizes: &[RangeSize],
+    ) -> Result<(), Error> {
+        let mut limits = BTreeMap::new();
+        let mut lowest_limit = |id, database| {
+            let group = plan.group(id).filter(|it| !is_down(now, it.id))?;
+            let of_servers: &Vec<_> = limits.entry(id).or_insert_with(|| {
+                group.servers.iter().map(|it| self.transport.database_limits(it)).collect()
+            });
+            of_servers.iter().filter_map(|it| it.get(&database).copied()).min()
+        };
+        // The limit of a split database has no effect.
+        for database in u8::from(plan.layout() != Layout::Whole)..DATABASES {
+            let slot = slot_of_database(database);
+            let (from, to) = (*now.plan.wishes.get(slot), *plan.wishes.get(slot));
+            let size = sizes.iter().find(|it| it.has_database && it.slots.start == slot);
+            let Some(&RangeSize { bytes, .. }) = size else { continue };
+            if from != to
+                && let Some(limit) = lowest_limit(to, database)
+                && limit < bytes.min(lowest_limit(from, database).unwrap_or(u64::MAX))
+            {
+                let message = format!(
+                    "database {database} has {}, but its --database-limit in group {} is {}. No \
+                     slot has moved. Give the servers of all groups the same limit",
+                    show(bytes),
+                    plan.group(to).map_or(0, |it| it.number),
+                    show(limit)
+                );
+                return Err(Error::new(ErrorKind::NoRoom, message));
+            }
+        }
         Ok(())
     }
 
@@ -169,7 +208,8 @@ impl<T: Transport> Admin<T> {
         let now = Overview { plan: first.clone(), surveys: BTreeMap::new() };
         self.place_databases(&now, &mut plan, &sizes).await;
         let size = planned_size(&plan, id, &sizes);
-        let result = self.check_size("the new group", new, size).await.map(|()| plan);
+        let result = self.check_size("the new group", new, size).await;
+        let result = result.and_then(|()| self.check_databases(&now, &plan, &sizes)).map(|()| plan);
         if first.layout() == Layout::Whole {
             return result;
         }

@@ -1,10 +1,11 @@
 //! Lets commands such as `kvraft join` speak with the groups of a store.
 
-use crate::client::{Client, number};
+use crate::client::{Client, Info, number, part};
 use crate::output::Progress;
 use kvraft_groups::admin::{self, NoReply, Overview, Transport};
 use kvraft_groups::{Reply, Request};
 use kvraft_server::access::Access;
+use kvraft_store::DATABASES;
 use kvraft_store::group::{GroupId, Layout, Plan, Standing};
 use kvraft_store::handover::Phase;
 use kvraft_store::slots::{Slot, slot_of_database};
@@ -36,6 +37,15 @@ pub struct Links {
     began: std::time::Instant,
 }
 
+impl Links {
+    /// Opens another connection, because a link doesn't take `INFO`.
+    fn info(&self, server: &str) -> Option<Info> {
+        let client =
+            Client::connect(server, self.certificates.as_deref(), self.password.as_deref());
+        client.ok()?.info().ok()
+    }
+}
+
 impl Transport for Links {
     async fn ask(&mut self, server: &str, request: Request) -> Result<Reply, NoReply> {
         let mut client = match self.open.remove(server) {
@@ -55,10 +65,13 @@ impl Transport for Links {
     }
 
     fn answered_requests(&mut self, server: &str) -> Option<u64> {
-        // A link doesn't take `INFO`.
-        let client =
-            Client::connect(server, self.certificates.as_deref(), self.password.as_deref());
-        number(&client.ok()?.info().ok()?, "answered_requests")
+        number(&self.info(server)?, "answered_requests")
+    }
+
+    fn database_limits(&mut self, server: &str) -> BTreeMap<u8, u64> {
+        let info = self.info(server).unwrap_or_default();
+        let limit = |it| Some((it, part(&info, &format!("database{it}"), "limit")?));
+        (0..DATABASES).filter_map(limit).collect()
     }
 
     fn elapsed(&self) -> Duration {
