@@ -2,7 +2,7 @@
 
 mod one_store;
 
-pub use one_store::is_same_cluster;
+pub use one_store::{is_same_cluster, members};
 
 use crate::advice;
 use kvraft_groups::admin::NoReply;

@@ -4,6 +4,7 @@
 
 mod address;
 pub mod backup;
+mod capacity;
 mod changes;
 mod cluster_mode;
 mod copy;
@@ -75,7 +76,10 @@ pub struct Options {
 }
 
 fn parse_number(text: &str) -> Result<u32, String> {
-    text.trim().parse().map_err(|_| "write the numbers of databases, such as 0,3".into())
+    let text = text.trim().to_ascii_lowercase();
+    text.trim_start_matches("db")
+        .parse()
+        .map_err(|_| "write the numbers of databases, such as 0,3".into())
 }
 
 impl Options {
@@ -125,7 +129,7 @@ pub fn run(
     };
     let mut source = Source::connect(address, free_memory)?;
     let mut target = Target::connect(Link::new(direction, targets, options.wait), options.replace)?;
-    estimate::check(estimate, &choice, &mut source, &mut target, options)
+    estimate::check(estimate, &choice, &mut source, &mut target, &options.access)
         .map_err(|why| format!("{why}\nNothing was copied."))?;
     if estimate == Estimate::Only {
         return Ok(ExitCode::SUCCESS);

@@ -5,6 +5,8 @@
 mod damage;
 mod folders;
 #[cfg(feature = "types")]
+mod limits;
+#[cfg(feature = "types")]
 mod one_database;
 mod schedule;
 mod strangers;

@@ -85,7 +85,7 @@ fn addresses(info: &Info, field: &str) -> Vec<String> {
     items.filter_map(|it| Some(it.split_once('=')?.1.into())).collect()
 }
 
-fn members(info: &Info) -> Vec<String> {
+pub fn members(info: &Info) -> Vec<String> {
     addresses(info, "members")
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A temporary server in this process serves that database, and the code of the import copies it.
 
-mod capacity;
+mod checks;
 mod share;
 
 use super::Direction;
@@ -10,24 +10,17 @@ use super::address::Address;
 use super::copy::Copier;
 use super::databases::Selected;
 use super::link::Link;
-use super::report::{Named, TransferReport};
-use super::source::Source;
-use super::tally::Tally;
+use super::seen::Seen;
 use super::target::Target;
 use super::wire::command;
 use crate::client::Servers;
 use crate::groups::parse_database;
-use kvraft_server::Running;
 use kvraft_server::access::Access;
 use kvraft_server::serve::words;
-use kvraft_store::Store;
 use share::Share;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
-
-/// The temporary server evicts nothing, so this limits only how much is read at a time.
-const FREE_MEMORY: u64 = 2 << 30;
 
 #[derive(clap::Args)]
 #[command(next_help_heading = "One database, into a running store")]
@@ -95,76 +88,23 @@ impl OneDatabase {
                  --into N, or delete these keys with --replace"
             ));
         }
-        if target.is_split && shares.iter().any(|it| it.has_collections) {
-            return Err(
-                "it has collections, but groups have split database 0 of the store, which \
-                        has only strings. Choose another one with --into N"
-                    .into(),
-            );
-        }
-        if let Some(share) = shares.iter().find(|it| it.longest_string > target.max_value) {
-            return Err(format!(
-                "it has a string of {} bytes, but database {into} takes only {}: see --max-value",
-                share.longest_string, target.max_value
-            ));
-        }
-        target.check_limit(into.into(), shares.iter().map(|it| it.bytes).sum())?;
-        capacity::check(shares, target, into, &self.access)?;
-        if keys > 0 {
-            for share in shares.iter().filter(|it| it.has_collections) {
-                check_elements(share, target)?;
-            }
-        }
-        Ok(())
+        checks::check(shares, target, into, keys > 0, &self.access)
     }
 
     fn copy(&self, shares: &[Share], target: &mut Target) -> Result<(), String> {
+        let mut seen = Seen::default();
         for (at, share) in shares.iter().enumerate() {
-            let (_server, mut source) = open(share)?;
+            let (_server, mut source) = share.open()?;
             if at == 0 && self.replace {
                 clear(target)?;
             }
-            Copier::new(&mut source, target).copy_all(Some(share.keys))?;
-        }
-        if shares.len() > 1 {
-            // Each share has taken the keys of the earlier ones for those of clients.
-            let heading = target.report.only_at_target();
-            *target.report.under(&heading) = Named::default();
-        }
-        let all: u64 = shares.iter().map(|it| it.keys).sum();
-        let expiring: u64 = shares.iter().map(|it| it.expiring_keys).sum();
-        let keys = count_keys(target)?;
-        if !(all - expiring..=all).contains(&keys) {
-            let line = format!("The database has {keys} keys, but the backup has {all}.");
-            target.report.warnings.push(line);
+            seen.append(Copier::new(&mut source, target).copy_all(Some(share.keys))?);
+            if at + 1 == shares.len() {
+                return seen.compare(&mut source, target);
+            }
         }
         Ok(())
     }
-}
-
-/// Returns a source with the keys of a share, which works until its server is dropped.
-fn open(share: &Share) -> Result<(Running<Store>, Source), String> {
-    let (server, address) = share.serve()?;
-    let link = Link::new(Direction::Export, vec![address], share::MAX_START);
-    Ok((server, Source::connect(link.find_server()?, Some(FREE_MEMORY))?))
-}
-
-/// Fails if the target would refuse an element. It only counts the writes of a copy.
-fn check_elements(share: &Share, target: &mut Target) -> Result<(), String> {
-    let (_server, mut source) = open(share)?;
-    let report = std::mem::replace(&mut target.report, TransferReport::new(Direction::Import));
-    target.tally = Some(Tally::default());
-    target.replace = true;
-    Copier::new(&mut source, target).copy_all(Some(share.keys))?;
-    target.tally = None;
-    target.replace = false;
-    let mut trial = std::mem::replace(&mut target.report, report);
-    *trial.under(&trial.only_at_target()) = Named::default();
-    if trial.is_complete() {
-        return Ok(());
-    }
-    trial.print_left_out()?;
-    Err("the store wouldn't take all of its keys".into())
 }
 
 /// Deletes the keys of the selected database. A `FLUSHDB` that waits at a frozen server must not

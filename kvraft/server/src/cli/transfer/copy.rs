@@ -44,8 +44,8 @@ impl<'a> Copier<'a> {
         Self { source, target, progress: Progress::default(), seen: Seen::default(), field_ttls }
     }
 
-    /// `total` is the number of keys, if that is known.
-    pub fn copy_all(mut self, total: Option<u64>) -> Result<(), String> {
+    /// `total` is the number of keys, if that is known. Returns the keys of the source.
+    pub fn copy_all(mut self, total: Option<u64>) -> Result<Seen, String> {
         let total = total.map_or_else(String::new, |it| format!(" of {it}"));
         let stage = if self.target.tally.is_some() { "estimating the size: " } else { "" };
         let mut pages = Pieces::of_names();
@@ -64,12 +64,8 @@ impl<'a> Copier<'a> {
             let keys = self.survey(&names)?;
             self.copy_keys(keys)?;
         }
-        if self.target.tally.is_some() {
-            return Ok(());
-        }
         self.target.delete_receipt()?;
-        self.progress.show("looking for keys that only the target has");
-        self.seen.report_others(self.source, self.target)
+        Ok(self.seen)
     }
 
     /// Returns the keys to copy, with their types, TTLs and sizes.

@@ -68,7 +68,10 @@ pub fn copy(choice: &Choice, source: &mut Source, target: &mut Target) -> Result
                 format!("{} refuses as number {to} ({error})", target.link.direction.target())
             }
             (Selected::Done, Selected::Done) => {
-                Copier::new(source, target).copy_all(keys)?;
+                let seen = Copier::new(source, target).copy_all(keys)?;
+                if target.tally.is_none() {
+                    seen.compare(source, target)?;
+                }
                 copied.push(from);
                 continue;
             }

@@ -39,6 +39,10 @@ impl Link {
         &self.servers[0].server
     }
 
+    pub fn addresses(&self) -> Vec<String> {
+        self.servers.iter().map(|it| it.server.clone()).collect()
+    }
+
     /// Returns a server of the cluster that can read.
     pub fn find_server(mut self) -> Result<Address, String> {
         self.ask(command!["EXISTS", ""])?;
@@ -115,6 +119,16 @@ impl Link {
             self.servers.rotate_left(1);
             std::thread::sleep(PAUSE);
         }
+    }
+
+    /// Pauses and returns true if a write, first sent at `start`, should wait for the disks. A copy
+    /// can outrun the snapshots, and deleted keys leave the disks only with the next one.
+    pub fn pauses_for_disks(&self, reply: &Reply, start: Instant) -> bool {
+        let waits = reply.lacks_disk_space() && start.elapsed() <= self.wait;
+        if waits {
+            std::thread::sleep(PAUSE);
+        }
+        waits
     }
 
     fn attempt(&mut self, commands: &[Command]) -> Result<Vec<Reply>, ClientError> {

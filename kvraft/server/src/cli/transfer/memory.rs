@@ -1,4 +1,4 @@
-//! How large a reply the source can afford.
+//! How large a reply the source can afford, and how large a write the target of an export.
 //!
 //! Redis counts unsent replies towards `maxmemory`, and evicts keys before the next command of any
 //! client. It also closes a connection whose replies exceed one of its limits for clients.
@@ -24,6 +24,9 @@ const MAX_PIECE: u64 = 1 << 20;
 /// Stays free for the buffers of the connection, for the script that measures, and for the
 /// statistics that Redis allocates at the first use of a command.
 const RESERVE: u64 = 96 << 10;
+
+/// Allows for what Redis allocates beside the bytes of a key or an element.
+const BYTES_PER_WORD: u64 = 128;
 
 pub struct Memory {
     settings: Info,
@@ -144,6 +147,20 @@ impl Memory {
                  keys, as even this connection may have done. Raise maxmemory by a few megabytes, \
                  or set maxmemory-policy to noeviction. To accept the loss of keys, add \
                  --free-memory 1MB",
+                self.free.unwrap_or(0)
+            ));
+        }
+        Ok(())
+    }
+
+    /// Fails if commands with this many bytes and words may make Redis evict keys.
+    pub fn check_write(&self, bytes: u64, words: u64) -> Result<(), String> {
+        // The bytes are in the input, the arguments, the script and the key. A table that grows
+        // can take more still, so the export also counts the evictions.
+        if self.evicts_after(RESERVE + 4 * bytes + BYTES_PER_WORD * words) {
+            return Err(format!(
+                "Redis has only {} bytes free, so it may evict keys for the next ones. Raise its \
+                 maxmemory",
                 self.free.unwrap_or(0)
             ));
         }

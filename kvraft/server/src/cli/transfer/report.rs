@@ -39,6 +39,8 @@ pub struct TransferReport {
     pub copied: u64,
     /// Keys that expired or were deleted before they were copied.
     pub vanished: u64,
+    /// How many keys, or parts of keys, were left out.
+    pub left_out: usize,
     by_heading: BTreeMap<String, Named>,
     /// Other reasons why the copy is incomplete.
     pub warnings: Vec<String>,
@@ -51,6 +53,7 @@ impl TransferReport {
             database: 0,
             copied: 0,
             vanished: 0,
+            left_out: 0,
             by_heading: BTreeMap::new(),
             warnings: Vec::new(),
         }
@@ -68,6 +71,7 @@ impl TransferReport {
     }
 
     pub fn leave_out(&mut self, key: &[u8], why: &str) {
+        self.left_out += 1;
         self.name(key, &format!("left out: {why}"));
     }
 

@@ -1,9 +1,10 @@
-//! Remembers the keys of the source, and finds those that only the target has.
+//! Remembers the keys of the source, and compares them with those of the target after the copy.
 
 use super::key::Ttl;
 use super::source::Source;
 use super::target::Target;
 use super::wire::{Reply, command};
+use crate::output::Progress;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
@@ -17,9 +18,14 @@ const SCANS: usize = 10;
 /// Stands for a name, which can have 64 KiB. With 128 bits, no two names have the same one.
 type Fingerprint = [u64; 2];
 
-/// For each key, when it expires.
 #[derive(Default)]
-pub struct Seen(BTreeMap<Fingerprint, Option<Instant>>);
+pub struct Seen(BTreeMap<Fingerprint, SeenKey>);
+
+#[derive(Default)]
+struct SeenKey {
+    deadline: Option<Instant>,
+    is_at_target: bool,
+}
 
 fn fingerprint(name: &[u8]) -> Fingerprint {
     [0_u8, 1].map(|half| {
@@ -43,15 +49,38 @@ impl Seen {
 
     pub fn set_ttl(&mut self, name: &[u8], ttl: Ttl) {
         let deadline = ttl.read_at.checked_add(Duration::from_millis(ttl.millis));
-        self.0.insert(fingerprint(name), deadline);
+        self.0.insert(fingerprint(name), SeenKey { deadline, is_at_target: false });
     }
 
     pub fn remove(&mut self, name: &[u8]) {
         self.0.remove(&fingerprint(name));
     }
 
-    /// Adds the keys that only the target has to the report.
-    pub fn report_others(&self, source: &mut Source, target: &mut Target) -> Result<(), String> {
+    pub fn append(&mut self, mut other: Self) {
+        self.0.append(&mut other.0);
+    }
+
+    /// Reports the keys that only one side has, unless they may have expired.
+    pub fn compare(mut self, source: &mut Source, target: &mut Target) -> Result<(), String> {
+        let mut progress = Progress::default();
+        progress.show("comparing the keys of both sides");
+        self.scan_target(source, target)?;
+        let soon = Instant::now() + TTL_SLACK;
+        let absent = self.0.values().filter(|it| !it.is_at_target);
+        let missing = absent.filter(|it| it.deadline.is_none_or(|at| at > soon)).count();
+        let (name, report) = (target.link.direction.target(), &mut target.report);
+        if missing > report.left_out {
+            report.warnings.push(format!(
+                "missing: keys of database {} that {name} has evicted, or a client has deleted: {}",
+                report.database,
+                missing - report.left_out
+            ));
+        }
+        Ok(())
+    }
+
+    /// Marks the keys that the target has, and adds its other keys to the report.
+    fn scan_target(&mut self, source: &mut Source, target: &mut Target) -> Result<(), String> {
         let heading = target.report.only_at_target();
         let of_other_databases = target.report.under(&heading).clone();
         let (mut cursor, mut scans) = (b"0".to_vec(), 1);
@@ -74,19 +103,22 @@ impl Seen {
     }
 
     fn others<'a>(
-        &self,
+        &mut self,
         source: &mut Source,
         names: &'a [Reply],
     ) -> Result<Vec<&'a Reply>, String> {
         let (mut others, mut doubtful) = (Vec::new(), Vec::new());
         for name in names {
-            match self.0.get(&fingerprint(name.bytes())) {
-                None => others.push(name),
-                // The counters of a replica don't tell whether such a key expired or was deleted.
-                Some(Some(deadline)) if source.before.is_replica() => {
-                    doubtful.push((name, *deadline));
-                }
-                Some(_) => {}
+            let Some(key) = self.0.get_mut(&fingerprint(name.bytes())) else {
+                others.push(name);
+                continue;
+            };
+            key.is_at_target = true;
+            // The counters of a replica don't tell whether such a key expired or was deleted.
+            if let Some(deadline) = key.deadline
+                && source.before.is_replica()
+            {
+                doubtful.push((name, deadline));
             }
         }
         let replies = source.pipeline(doubtful.iter().map(|it| command!["TYPE", it.0]))?;

@@ -44,6 +44,8 @@ pub struct Tally {
     owners: BySlot<u32>,
     temp_key_bytes: usize,
     batch: Vec<Counted>,
+    /// The size of the longest step that is too large for the script, or 0.
+    pub longest_step: usize,
     pub by_group: BTreeMap<u32, Growth>,
     pub by_database: BTreeMap<u32, Growth>,
 }
@@ -89,6 +91,11 @@ impl Tally {
         }
         Ok(())
     }
+}
+
+/// Returns whether a step makes its collection larger.
+pub fn adds_rows(step: &Command) -> bool {
+    size_of_rows(&step[0], &step[2..]) > 0
 }
 
 /// Takes the name of a command, and its words from the third on.

@@ -6,20 +6,22 @@
 //!
 //! When a database moves, its new group refuses the session, and can't tell whether the latest
 //! batch was done. So with groups, the script keeps its outcome in a second temporary key, the
-//! *receipt*. That moves with the database, so a new session can repeat the batch.
+//! *receipt*. That moves with the database, so a new session can repeat the batch. A database
+//! that has no room for the receipt does without it, so a move ends its copy with an error.
 
 use super::Direction;
 use super::cluster_mode::TempKeyNames;
 use super::databases::Selected;
 use super::link::{Link, MAX_BULK, PAUSE};
+use super::memory::Memory;
 use super::report::{DELETED_ENTRY, TransferReport};
-use super::tally::Tally;
+use super::tally::{Tally, adds_rows};
 use super::warnings::has_all_slots;
 use super::wire::{Command, Reply, command, size};
 use crate::client::{Info, has_groups, keys_by_database, number};
 use kvraft_resp::ErrorReply;
 use kvraft_store::{DATABASES, MAX_KEY, MAX_VALUE};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::rc::Rc;
 use std::time::Instant;
@@ -33,6 +35,9 @@ const BATCH_WORDS: usize = 2_000;
 const SCRIPT_BYTES: usize = 2 * BATCH_BYTES;
 const SCRIPT_WORDS: usize = 7_000;
 
+/// A receipt has two bytes for each step of a batch, so it counts less than this.
+pub const RECEIPT_BYTES: u64 = 2 * BATCH_WORDS as u64;
+
 pub struct Target {
     pub link: Link,
     /// Its answer to `INFO` before the copy.
@@ -45,6 +50,8 @@ pub struct Target {
     pub report: TransferReport,
     /// While this is set, keys are counted here, and not written.
     pub tally: Option<Tally>,
+    /// The databases that the copy fills so far that a receipt would exceed their limits.
+    pub full_databases: BTreeSet<u32>,
     /// The temporary name of the collection that is being copied.
     pub temp_key: Vec<u8>,
     /// Set for a Redis in cluster mode. Each collection then has its own temporary key and batches.
@@ -103,6 +110,7 @@ impl Target {
             max_value: 0,
             report: TransferReport::new(direction),
             tally: None,
+            full_databases: BTreeSet::new(),
             temp_key: temp_key.into(),
             temp_key_names,
             has_temp_key: false,
@@ -116,12 +124,25 @@ impl Target {
         })
     }
 
+    /// Returns whether groups have split a database.
+    pub fn splits(&self, database: u32) -> bool {
+        let is_whole = self.info.get("database_0").is_some_and(|it| it == "whole");
+        database == 0 && has_groups(&self.info) && !is_whole
+    }
+
+    fn receipt(&self) -> Option<String> {
+        if self.full_databases.contains(&self.report.database) {
+            None
+        } else {
+            self.receipt.clone()
+        }
+    }
+
     /// Selects the database for the next keys, and finds out what it takes.
     pub fn select(&mut self, database: u32) -> Result<Selected, String> {
         let selected = self.link.select(database)?;
         if matches!(selected, Selected::Done) {
-            let is_whole = self.info.get("database_0").is_some_and(|it| it == "whole");
-            self.is_split = database == 0 && has_groups(&self.info) && !is_whole;
+            self.is_split = self.splits(database);
             let limit = self.link.ask(command!["CONFIG", "GET", "proto-max-bulk-len"])?;
             // Some providers refuse `CONFIG`.
             let usual = if self.link.direction == Direction::Import { MAX_VALUE } else { MAX_BULK };
@@ -175,11 +196,15 @@ impl Target {
     }
 
     pub fn named_step(&mut self, command: Command, name: Vec<u8>) -> Result<(), String> {
+        let is_large = size(&command) > SCRIPT_BYTES || command.len() > SCRIPT_WORDS;
         if let Some(tally) = &mut self.tally {
             tally.step(&command);
+            if is_large {
+                tally.longest_step = tally.longest_step.max(size(&command));
+            }
             return Ok(());
         }
-        if size(&command) > SCRIPT_BYTES || command.len() > SCRIPT_WORDS {
+        if is_large {
             return self.run_large_step(&command);
         }
         let key = self.key.clone();
@@ -202,7 +227,10 @@ impl Target {
     }
 
     fn batch_with_space_for(&mut self, command: &Command) -> Result<&mut Batch, String> {
-        if self.batch.bytes >= BATCH_BYTES || self.batch.words >= BATCH_WORDS {
+        // A temporary name counts less than a row. So if a batch ends only before further rows, the
+        // database is never larger than after the copy, which may fill it to the last byte.
+        let is_full = self.batch.bytes >= BATCH_BYTES || self.batch.words >= BATCH_WORDS;
+        if is_full && (command[0] == b"SET" || adds_rows(command)) {
             self.flush()?;
         }
         self.batch.bytes += size(command);
@@ -215,8 +243,13 @@ impl Target {
             let replaced_at = self.replace.then_some(&mut self.link);
             return tally.flush(self.report.database, self.is_split, replaced_at);
         }
-        let Batch { strings, steps, .. } = mem::take(&mut self.batch);
-        for (set, reply) in strings.iter().zip(self.link.repeat(&strings)?) {
+        let Batch { strings, steps, bytes, words } = mem::take(&mut self.batch);
+        self.check_memory(bytes, words)?;
+        for (set, mut reply) in strings.iter().zip(self.link.repeat(&strings)?) {
+            let start = Instant::now();
+            while self.link.pauses_for_disks(&reply, start) {
+                reply = self.link.ask(set.clone())?;
+            }
             if reply.code() == Some("ERR") {
                 self.report.on_refused(&set[1], &reply);
                 continue;
@@ -227,6 +260,18 @@ impl Target {
             self.report.on_sent(&set[1], is_stored);
         }
         self.run_steps(&steps)
+    }
+
+    /// Fails if Redis may evict keys to make room for commands of this size.
+    fn check_memory(&mut self, bytes: usize, words: usize) -> Result<(), String> {
+        if self.link.direction == Direction::Import || words == 0 {
+            return Ok(());
+        }
+        let mut memory = Memory::new(&self.info, Info::new(), None);
+        if memory.is_at_risk() {
+            memory.update(&self.link.ask(command!["INFO", "memory"])?.info());
+        }
+        memory.check_write(bytes as u64, words as u64)
     }
 
     fn is_refused(&self, key: &Rc<[u8]>) -> bool {
@@ -261,7 +306,7 @@ impl Target {
 
     fn run_script(&mut self, steps: &[Step]) -> Result<Reply, String> {
         let mut keys = command![self.temp_key];
-        keys.extend(self.receipt.clone().map(String::into_bytes));
+        keys.extend(self.receipt().map(String::into_bytes));
         if self.link.direction == Direction::Export {
             keys.push(self.temp_key.clone());
             let finished = steps.iter().filter(|it| it.command[0] == b"finish");
@@ -274,7 +319,7 @@ impl Target {
             script.push(step.command.len().to_string().into());
             script.extend_from_slice(&step.command);
         }
-        let reply = if self.receipt.is_some() {
+        let reply = if self.receipt().is_some() {
             self.batches += 1;
             script.push(self.batches.to_string().into_bytes());
             self.run_across_moves(&script)?
@@ -292,6 +337,7 @@ impl Target {
         if self.is_refused(&self.key) {
             return Ok(());
         }
+        self.check_memory(size(command), command.len())?;
         let reply = self.run_across_moves(command)?;
         if reply.code() == Some("ERR") {
             return self.on_refused(self.key.clone(), &reply);
@@ -319,7 +365,7 @@ impl Target {
     /// Runs a command, in a new session if a move ends the present session. The command must append
     /// to the temporary key, or be harmless to repeat. Returns null if its reply was lost.
     fn run_across_moves(&mut self, command: &Command) -> Result<Reply, String> {
-        if self.receipt.is_none() {
+        if self.receipt().is_none() {
             return self.run_once(command);
         }
         let length = self.length_of_temp_key(command)?;
@@ -367,9 +413,16 @@ impl Target {
         if self.number == 1 {
             self.session = self.link.pipeline(&[command!["SESSION"]])?.remove(0);
         }
-        let mut once = command!["ONCE", self.session, self.number.to_string()];
-        once.extend_from_slice(command);
-        self.link.ask(once)
+        let start = Instant::now();
+        loop {
+            let mut once = command!["ONCE", self.session, self.number.to_string()];
+            once.extend_from_slice(command);
+            let reply = self.link.ask(once)?;
+            if !self.link.pauses_for_disks(&reply, start) {
+                return Ok(reply);
+            }
+            self.number += 1;
+        }
     }
 
     /// Returns a line for the report if Redis has evicted keys to make room for the copy.
@@ -429,7 +482,7 @@ fn check_kind(link: &mut Link, info: &Info) -> Result<(), String> {
 }
 
 /// Reads the answer to `CONFIG GET proto-max-bulk-len`.
-fn max_value(reply: &Reply) -> Option<usize> {
+pub fn max_value(reply: &Reply) -> Option<usize> {
     let told = reply.at(1).number().and_then(|it| usize::try_from(it).ok());
     told.filter(|it| (MAX_KEY..=MAX_BULK).contains(it))
 }

@@ -75,3 +75,14 @@ fn an_import_that_would_evict_its_own_keys_is_refused() {
     let line = format!("import {} --cluster {}", machine.address(REDIS), machine.address(1));
     fails(&line, "raise its --database-limit");
 }
+
+#[test]
+fn the_limit_of_another_group_counts_and_evicted_keys_are_reported() {
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
+    let _servers = machine.whole_groups(&["--database-limit=1=50KB:allkeys-lru"]);
+    fill(&mut redis, "SELECT 1");
+    repeat(&mut redis, 2_000, "'SET', i, i, 'EX', 90000");
+    let mut import = import(&machine.address(REDIS), &machine.address(1));
+    expect(import.spawn(), 1, &["raise its --database-limit", "Nothing was copied"]);
+    expect(import.arg("--no-estimate").spawn(), 3, &["missing: keys of database 1"]);
+}

@@ -123,3 +123,14 @@ fn the_script_of_an_export_declares_its_keys() {
     let log = redis.ask("SLOWLOG GET 100");
     assert!(log.contains(") 3 kvraft-export:") && log.contains(" jobs 0 0 3 RPUSH "), "{log}");
 }
+
+#[test]
+fn an_export_stops_before_redis_evicts() {
+    let options = ["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"];
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&options));
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    expect_soon(machine.port(1), "DEL nothing", "0");
+    repeat(&mut machine.client(1), 900, "'SETRANGE', i, 10000, 'x'");
+    expect(export(&machine.address(REDIS), &machine).spawn(), 1, &["Raise its maxmemory"]);
+    assert_eq!(super::metric(&mut redis, "evicted_keys"), 0);
+}

@@ -2,7 +2,10 @@
 
 use crate::output::Progress;
 use crate::spool::Spool;
+use crate::transfer::Direction;
 use crate::transfer::address::Address;
+use crate::transfer::link::Link;
+use crate::transfer::source::Source;
 use clap::Parser;
 use kvraft_host::client_name;
 use kvraft_host::operator::backup::states_in_backup;
@@ -20,7 +23,10 @@ use std::path::Path;
 use std::time::Duration;
 
 /// How long the temporary server may take to load its data.
-pub const MAX_START: Duration = Duration::from_secs(600);
+const MAX_START: Duration = Duration::from_secs(600);
+
+/// The temporary server evicts nothing, so this limits only how much is read at a time.
+const FREE_MEMORY: u64 = 2 << 30;
 
 /// The temporary server gets no writes, and must be able to send any value.
 const OPTIONS: [&str; 5] =
@@ -31,7 +37,6 @@ pub struct Share {
     /// Has a data directory with these keys in database 0.
     spool: Spool,
     pub keys: u64,
-    pub expiring_keys: u64,
     /// How much it counts towards `--max-data`.
     pub bytes: u64,
     /// How much its strings count in each slot.
@@ -69,7 +74,6 @@ impl Share {
         let mut share = Self {
             spool: Spool::new()?,
             keys: values.len() as u64,
-            expiring_keys: values.expiring() as u64,
             bytes: values.size() as u64,
             bytes_by_slot: vec![0; SLOTS.into()],
             longest_string: 0,
@@ -89,8 +93,15 @@ impl Share {
         Ok(share)
     }
 
+    /// Returns a source with these keys, which works until its server is dropped.
+    pub fn open(&self) -> Result<(Running<Store>, Source), String> {
+        let (server, address) = self.serve()?;
+        let link = Link::new(Direction::Export, vec![address], MAX_START);
+        Ok((server, Source::connect(link.find_server()?, Some(FREE_MEMORY))?))
+    }
+
     /// Starts a server on loopback. Its random password keeps other users of this machine out.
-    pub fn serve(&self) -> Result<(Running<Store>, Address), String> {
+    fn serve(&self) -> Result<(Running<Store>, Address), String> {
         let path = |name| self.spool.file().with_file_name(name);
         let failed = |why: String| format!("can't start a temporary server for the backup: {why}");
         // A data directory is bound to the address of its first server.

@@ -1,0 +1,120 @@
+//! Checks that a store takes all keys of a database, before any key is deleted or copied.
+
+use super::share::Share;
+use crate::admin;
+use crate::client::has_groups;
+use crate::transfer::Direction;
+use crate::transfer::capacity::Capacity;
+use crate::transfer::copy::Copier;
+use crate::transfer::report::TransferReport;
+use crate::transfer::tally::Tally;
+use crate::transfer::target::Target;
+use crate::transfer::wire::command;
+use kvraft_server::access::Access;
+use kvraft_store::MAX_VALUE;
+use kvraft_store::slots::{SLOTS, slot_of_database};
+use std::collections::BTreeMap;
+
+/// `deletes` says whether the selected database has keys that the restore will delete.
+pub fn check(
+    shares: &[Share],
+    target: &mut Target,
+    database: u8,
+    deletes: bool,
+    access: &Access,
+) -> Result<(), String> {
+    if target.is_split && shares.iter().any(|it| it.has_collections) {
+        return Err(
+            "it has collections, but groups have split database 0 of the store, which has \
+                    only strings. Choose another one with --into N"
+                .into(),
+        );
+    }
+    if has_groups(&target.info) {
+        admin::wait_for_rest(&mut admin::connect(access)?, &target.link.addresses())?;
+    }
+    let capacity = Capacity::ask(target, access)?;
+    let mut deleted = 0;
+    for (number, added) in bytes_by_group(shares, &capacity, database, target.is_split) {
+        let group = capacity.groups.get(&number).filter(|it| it.answers());
+        let group = group.ok_or("some servers don't tell their limits: see 'kvraft status'")?;
+        if deletes && !group.tells_disk_space() {
+            return Err(format!(
+                "{} doesn't tell its free disk space, so the keys may not fit. Log in as an admin, \
+                 or delete the present keys with FLUSHDB",
+                group.name
+            ));
+        }
+        let present = group.size_of(database.into());
+        group.check(added, present).map_err(|why| format!("the database {why}"))?;
+        deleted += present;
+        target.max_value = target.max_value.min(group.max_value());
+    }
+    if let Some(share) = shares.iter().find(|it| it.longest_string > target.max_value) {
+        return Err(format!(
+            "it has a string of {} bytes, but database {database} takes only {}: see --max-value",
+            share.longest_string, target.max_value
+        ));
+    }
+    let mut added = shares.iter().map(|it| it.bytes).sum();
+    if deletes {
+        added += rehearse(shares, target)?;
+    }
+    capacity.fit_database(target, database.into(), added, deleted)
+}
+
+/// Returns how much each group gets, if it gets any keys.
+fn bytes_by_group(
+    shares: &[Share],
+    capacity: &Capacity,
+    database: u8,
+    is_split: bool,
+) -> BTreeMap<u32, u64> {
+    let mut sums = BTreeMap::new();
+    let mut add = |slot, bytes: u64| *sums.entry(*capacity.owners.get(slot)).or_default() += bytes;
+    for share in shares {
+        if is_split {
+            for slot in 0..SLOTS {
+                add(slot, share.bytes_by_slot[usize::from(slot)]);
+            }
+        } else {
+            add(slot_of_database(database), share.bytes);
+        }
+    }
+    sums.retain(|_, bytes| *bytes > 0);
+    sums
+}
+
+/// Goes through the copy without its writes. Fails if a temporary server can't start, or if the
+/// target would refuse a key. Returns how many bytes the copy needs beyond its result.
+fn rehearse(shares: &[Share], target: &mut Target) -> Result<u64, String> {
+    let report = std::mem::replace(&mut target.report, TransferReport::new(Direction::Import));
+    target.tally = Some(Tally::default());
+    target.replace = true;
+    for share in shares {
+        let (_server, mut source) = share.open()?;
+        if share.has_collections {
+            // Collections are built by a script.
+            target.link.pipeline(&[command!["EVAL", "return 1", "0"]])?;
+            Copier::new(&mut source, target).copy_all(Some(share.keys))?;
+        }
+    }
+    let tally = target.tally.take().unwrap_or_default();
+    target.replace = false;
+    let trial = std::mem::replace(&mut target.report, report);
+    if !trial.is_complete() {
+        trial.print_left_out()?;
+        return Err("the store wouldn't take all of its keys".into());
+    }
+    let longest = shares.iter().map(|it| it.longest_string).fold(tally.longest_step, usize::max);
+    if longest > MAX_VALUE {
+        // No server tells its `--max-command`. With `XX`, this probe stores nothing.
+        let value = vec![0_u8; longest.min(target.max_value)];
+        let reply = target.link.ask(command!["SET", target.temp_key, value, "XX"])?;
+        if reply.code() == Some("ERR") {
+            target.link.accepted(reply)?;
+        }
+    }
+    // After a large step, a complete collection still has its temporary name.
+    Ok(if tally.longest_step > 0 { target.temp_key.len() as u64 } else { 0 })
+}

@@ -1,0 +1,238 @@
+//! Decides whether a copy fits into a store, before an import or a restore changes anything.
+//!
+//! The limits are those of the group that gets the keys, whichever server the user has named. Any
+//! of its servers may lead during the copy, so the lowest limit counts.
+
+use super::address::Address;
+use super::target::{RECEIPT_BYTES, Target, max_value};
+use super::wire::{command, exchange};
+use crate::admin::{self, Admin, finish};
+use crate::client::{Info, has_groups, is_same_cluster, members, number, part};
+use kvraft_server::access::Access;
+use kvraft_store::MAX_VALUE;
+use kvraft_store::slots::{BySlot, slot_of_database};
+use std::collections::BTreeMap;
+use std::slice;
+use std::time::Duration;
+
+/// A server that takes longer counts as down.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What one server has, and what it can take.
+struct Server {
+    address: String,
+    info: Info,
+    max_value: Option<usize>,
+    /// Only an admin may ask for it.
+    free_disk: Option<u64>,
+}
+
+impl Server {
+    fn ask(address: &str, access: &Access, admin: &mut Admin) -> Option<Self> {
+        let password = access.password().ok()?;
+        let server = Address::of_cluster(address.into(), access.certificates.clone(), password);
+        let asks = [command!["INFO"], command!["CONFIG", "GET", "proto-max-bulk-len"]];
+        let replies = exchange(&mut server.open(TIMEOUT).ok()?, &asks, MAX_VALUE).ok()?;
+        let info = replies[0].info();
+        if !info.contains_key("max_data_bytes") {
+            return None;
+        }
+        let address = server.server;
+        let sizes = finish(kvraft_groups::internal::sizes(admin, slice::from_ref(&address), None));
+        let free_disk = sizes.map(|it| it.free_bytes);
+        Some(Self { address, info, max_value: max_value(&replies[1]), free_disk })
+    }
+}
+
+/// A group, or a cluster without groups.
+pub struct Group {
+    /// What messages call it.
+    pub name: String,
+    /// Those that answer.
+    servers: Vec<Server>,
+}
+
+impl Group {
+    fn infos(&self) -> impl Iterator<Item = &Info> {
+        self.servers.iter().map(|it| &it.info)
+    }
+
+    fn latest(&self) -> Option<&Info> {
+        self.infos().max_by_key(|it| number(it, "applied_index"))
+    }
+
+    fn used(&self) -> u64 {
+        self.latest().and_then(|it| number(it, "data_bytes")).unwrap_or(0)
+    }
+
+    fn max_data(&self) -> u64 {
+        self.infos().filter_map(|it| number(it, "max_data_bytes")).min().unwrap_or(u64::MAX)
+    }
+
+    pub fn answers(&self) -> bool {
+        !self.servers.is_empty()
+    }
+
+    pub fn tells_disk_space(&self) -> bool {
+        self.servers.iter().any(|it| it.free_disk.is_some())
+    }
+
+    pub fn has_database_limits(&self) -> bool {
+        self.infos().flat_map(Info::values).any(|it| it.contains(",policy="))
+    }
+
+    /// Returns the bytes that are left below `--max-data`.
+    pub fn free(&self) -> u64 {
+        self.max_data().saturating_sub(self.used())
+    }
+
+    pub fn max_value(&self) -> usize {
+        self.servers.iter().filter_map(|it| it.max_value).min().unwrap_or(usize::MAX)
+    }
+
+    /// Returns how much it has of a database. Version 0.5.0 doesn't tell, so that counts as 0.
+    pub fn size_of(&self, database: u32) -> u64 {
+        self.latest().and_then(|it| part(it, &format!("database{database}"), "bytes")).unwrap_or(0)
+    }
+
+    /// Checks `--max-data` and the disks, for `added` bytes that arrive after `deleted` bytes have
+    /// gone. An error lacks its subject.
+    pub fn check(&self, added: u64, deleted: u64) -> Result<(), String> {
+        let needs = format!("needs about {} in {}", show(added), self.name);
+        let (kept, limit) = (self.used().saturating_sub(deleted), self.max_data());
+        let receipt = if self.infos().any(has_groups) { RECEIPT_BYTES } else { 0 };
+        let size = kept.saturating_add(added).saturating_add(receipt);
+        if size >= limit {
+            return Err(format!(
+                "{needs}, which has {} free. Delete other keys, or raise --max-data from {} to \
+                 more than {}",
+                show(limit.saturating_sub(kept)),
+                show(limit),
+                show(size)
+            ));
+        }
+        // As for a move: a disk has two snapshots, and a log of up to half their size. A disk that
+        // is nearly full reports no free space, and takes nothing.
+        let on_disk = (added.saturating_sub(deleted) / 2).saturating_mul(5);
+        let is_small = |it: &&Server| it.free_disk.is_some_and(|free| free <= on_disk);
+        let small: Vec<_> = self.servers.iter().filter(is_small).collect();
+        match small.first() {
+            Some(server) if 2 * small.len() >= self.servers.len() => Err(format!(
+                "{needs}, and {} more on its disks, but {} has {} to spare. Free some disk space",
+                show(on_disk),
+                server.address,
+                show(server.free_disk.unwrap_or(0))
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The groups of a store, by their numbers. The number 0 stands for the whole store.
+pub struct Capacity {
+    pub owners: BySlot<u32>,
+    pub groups: BTreeMap<u32, Group>,
+}
+
+impl Capacity {
+    pub fn unknown() -> Self {
+        Self::of_cluster(Vec::new())
+    }
+
+    fn of_cluster(servers: Vec<Server>) -> Self {
+        let group = Group { name: "the cluster".into(), servers };
+        Self { owners: BySlot::all(0), groups: [(0, group)].into() }
+    }
+
+    /// Asks all servers of the target's store. With groups, that needs an admin.
+    pub fn ask(target: &Target, access: &Access) -> Result<Self, String> {
+        let mut admin = admin::connect(access)?;
+        let named = target.link.addresses();
+        if !has_groups(&target.info) {
+            // The members' own addresses may be out of reach, as behind a tunnel.
+            let mut addresses = members(&target.info);
+            addresses.retain(|it| !named.contains(it));
+            let mut by_id = BTreeMap::new();
+            for address in named.iter().chain(&addresses) {
+                if let Some(server) = Server::ask(address, access, &mut admin)
+                    && is_same_cluster(&server.info, &target.info)
+                {
+                    by_id.insert(number(&server.info, "server_id"), server);
+                }
+            }
+            return Ok(Self::of_cluster(by_id.into_values().collect()));
+        }
+        let plan = admin::overview(&mut admin, &named)?.plan;
+        let mut groups = BTreeMap::new();
+        for group in plan.living() {
+            let servers = group.servers.iter().filter_map(|it| Server::ask(it, access, &mut admin));
+            let name = format!("group {}", group.number);
+            groups.insert(group.number, Group { name, servers: servers.collect() });
+        }
+        let owners = plan.wishes.map(|id| plan.group(*id).map_or(0, |it| it.number));
+        Ok(Self { owners, groups })
+    }
+
+    /// Returns the group that has a whole database.
+    pub fn owner(&self, database: u32) -> Option<&Group> {
+        self.groups.get(self.owners.get(slot_of_database(database.try_into().ok()?)))
+    }
+
+    /// Fails if a database would refuse writes or evict keys, once it has grown by `added` bytes
+    /// and lost `deleted` bytes. Tells the target if there is no room for a receipt then.
+    pub fn fit_database(
+        &self,
+        target: &mut Target,
+        database: u32,
+        added: u64,
+        deleted: u64,
+    ) -> Result<(), String> {
+        if target.splits(database) {
+            return Ok(());
+        }
+        let field = format!("database{database}");
+        let limit_at = |info: &Info| part(info, &field, "limit");
+        let (used, limit) = match self.owner(database).filter(|it| it.answers()) {
+            Some(group) => (group.size_of(database), group.infos().filter_map(limit_at).min()),
+            None => (part(&target.info, &field, "bytes").unwrap_or(0), limit_at(&target.info)),
+        };
+        let Some(limit) = limit else { return Ok(()) };
+        let size = used.saturating_sub(deleted).saturating_add(added);
+        if size > limit {
+            return Err(format!(
+                "database {database} would have {size} bytes: raise its --database-limit from \
+                 {limit} bytes, or choose another database"
+            ));
+        }
+        if limit - size < RECEIPT_BYTES {
+            target.full_databases.insert(database);
+        }
+        Ok(())
+    }
+}
+
+pub fn show(bytes: u64) -> String {
+    if bytes < 1_000_000 {
+        format!("{bytes} bytes")
+    } else {
+        format!("{:.1} MB", bytes as f64 / 1e6)
+    }
+}
+
+#[test]
+fn a_majority_of_the_disks_needs_space_for_the_growth() {
+    let group = |disks: &[u64]| {
+        let server = |free: &u64| Server {
+            address: "a:1".into(),
+            info: Info::new(),
+            max_value: None,
+            free_disk: Some(*free),
+        };
+        Group { name: "group 1".into(), servers: disks.iter().map(server).collect() }
+    };
+    assert!(group(&[300, 300, 0]).check(100, 0).is_ok());
+    assert!(group(&[300, 200, 200]).check(100, 0).is_err());
+    assert!(group(&[300, 200, 200]).check(100, 50).is_ok());
+    assert!(group(&[300, 200]).check(100, 0).is_err(), "the third server is down");
+    assert!(group(&[0]).check(100, 100).is_err(), "the disk is nearly full");
+}
