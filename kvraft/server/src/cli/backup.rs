@@ -1,5 +1,6 @@
 //! `kvraft backup` saves the state of a cluster to a file.
 
+mod catalog;
 mod download;
 mod folders;
 mod series;
@@ -55,7 +56,8 @@ pub struct Backup {
     /// The file to write, which must not exist, or - for standard output. With --keep, a directory
     file: PathBuf,
     /// Write a file with the time in its name, and then delete all but the latest N of these files.
-    /// The last one from before the store shrank to less than half stays too
+    /// The last one from before a database shrank to less than half stays too, and so do the
+    /// backups of other stores
     #[arg(long, value_name = "N", conflicts_with = "folder")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     keep: Option<u16>,
@@ -100,7 +102,8 @@ pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
         show_size(&file)?;
     }
     if let Some(series) = series {
-        series.delete_old()?;
+        let has_earlier = saved.servers.iter().any(|it| it.1.contains_key("backup_age_seconds"));
+        series.delete_old(&saved.groups, has_earlier)?;
     }
     let lacks_data = saved.report.is_some_and(|report| !report.losses.is_empty());
     Ok(if lacks_data { ExitCode::from(LACKS_DATA) } else { ExitCode::SUCCESS })
@@ -110,9 +113,13 @@ pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
 type SavedServer = (String, Info);
 
 /// A backup that is written.
+#[derive(Default)]
 struct Saved {
     /// The running servers whose state it has.
     servers: Vec<SavedServer>,
+    /// For each group, the answer to `INFO` after the snapshot. An earlier answer could count keys
+    /// that a flush has kept out of the backup.
+    groups: Vec<Info>,
     /// What the folders of stopped servers had.
     report: Option<BackupReport>,
 }
@@ -120,13 +127,13 @@ struct Saved {
 fn save(backup: &Backup, path: &Path) -> Result<Saved, String> {
     let write = |file: &mut File, unfinished: &Path| {
         let saved = if backup.folder.is_empty() {
-            Saved { servers: save_store(file, &backup.servers)?, report: None }
+            save_store(file, &backup.servers)?
         } else {
             let mut progress = Progress::default();
             progress.show("reads the folders, and applies the latest log");
             let on_loss = if backup.salvage { OnLoss::Salvage } else { OnLoss::Refuse };
             let report = folders::save(file, &backup.folder, on_loss)?;
-            Saved { servers: Vec::new(), report: Some(report) }
+            Saved { report: Some(report), ..Saved::default() }
         };
         // The file gets its name only afterwards, so a bad one never counts as a backup.
         if backup.verify {
@@ -190,8 +197,7 @@ fn answering(answers: &[(String, Answer)]) -> Vec<SavedServer> {
     answers.iter().filter_map(|it| Some((it.0.clone(), it.1.as_ref().ok()?.0.clone()))).collect()
 }
 
-/// Returns the servers whose state it has saved.
-fn save_store(file: &mut File, servers: &Servers) -> io::Result<Vec<SavedServer>> {
+fn save_store(file: &mut File, servers: &Servers) -> io::Result<Saved> {
     let answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
     let saved = answering(&answers);
     servers.compare(saved.iter().map(|it| (&it.0, &it.1))).map_err(io::Error::other)?;
@@ -200,13 +206,13 @@ fn save_store(file: &mut File, servers: &Servers) -> io::Result<Vec<SavedServer>
     if !known.is_empty() {
         return save_groups(file, &known, &servers.access);
     }
-    save_cluster(file, servers, answers, None)?;
-    Ok(saved)
+    let info = save_cluster(file, servers, answers, None)?;
+    Ok(Saved { servers: saved, groups: vec![info], report: None })
 }
 
 /// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of
 /// two groups, or in none.
-fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result<Vec<SavedServer>> {
+fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result<Saved> {
     let mut admin = admin::connect(access).map_err(io::Error::other)?;
     let overview = admin::overview(&mut admin, known).map_err(io::Error::other)?;
     for group in overview.plan.living() {
@@ -216,7 +222,7 @@ fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result
     }
     let overview = admin::wait_for_rest(&mut admin, known).map_err(io::Error::other)?;
     let mut writer = GroupsWriter::new(file, overview.plan.groups.len())?;
-    let mut saved = Vec::new();
+    let mut saved = Saved::default();
     for group in &overview.plan.groups {
         let servers = Servers::new(group.servers.clone(), access.clone());
         let mut answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
@@ -230,9 +236,11 @@ fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result
             let why = format!("the addresses of group {} lead to several clusters", group.number);
             return Err(io::Error::other(why));
         }
-        saved.extend(own);
-        let save =
-            |file: &mut File| save_cluster(file, &servers, answers, Some(overview.plan.version));
+        saved.servers.extend(own);
+        let save = |file: &mut File| {
+            saved.groups.push(save_cluster(file, &servers, answers, Some(overview.plan.version))?);
+            Ok(())
+        };
         let result = writer.add(group.number, save);
         result.map_err(|error| io::Error::other(format!("group {}: {error}", group.number)))?;
     }
@@ -247,13 +255,13 @@ fn is_of_group(info: &Info, store: u64, group: GroupId) -> bool {
 }
 
 /// Appends the state of one cluster to a file. If it is a group, the state must have this version
-/// of the plan.
+/// of the plan. Returns the last answer to `INFO`.
 fn save_cluster(
     file: &mut File,
     servers: &Servers,
     answers: Vec<(String, Answer)>,
     plan: Option<u64>,
-) -> io::Result<()> {
+) -> io::Result<Info> {
     let (mut client, server, commit) = choose_server(servers, answers).map_err(io::Error::other)?;
     let failed = |why: &str| io::Error::other(format!("{server}: {why}"));
     if io::stderr().is_terminal() {
@@ -266,7 +274,7 @@ fn save_cluster(
             return Err(failed("groups or slots have changed meanwhile. Try again"));
         }
         if download::write(file, &mut client, &info)? {
-            return Ok(());
+            return Ok(info);
         }
         // Perhaps the server has saved a later state meanwhile.
         let id = info.get("snapshot_id").cloned();

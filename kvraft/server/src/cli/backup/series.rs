@@ -1,5 +1,7 @@
 //! A directory with the latest backups of a store, whose names tell their times.
 
+use super::catalog::{self, Catalog, Entry, FILE_BYTES, Sizes};
+use crate::client::Info;
 use crate::output::{print_line, warn};
 use kvraft_host::operator::backup::finished_name;
 use runtime::internal::FolderLock;
@@ -42,40 +44,114 @@ impl Series {
         Ok(Self { folder: folder.into(), keep, next, _lock: lock })
     }
 
-    /// Deletes the oldest backups, once the new one is written.
-    ///
-    /// A backup that is more than twice as large as the next one may be the last from before a
-    /// wrong flush. It gets another name, and stays until a later such file has half its size. So
-    /// these files together take less than twice the room of the largest.
-    pub fn delete_old(self) -> Result<(), String> {
-        let mut old = find(&self.folder, is_backup)?;
-        // If the clock was set back, the new backup doesn't have the highest name.
-        old.retain(|file| *file != self.next);
+    /// Deletes the oldest backups of a store, once the new one is written. `groups` describe the
+    /// store, and `has_earlier` says whether it knows of an earlier backup.
+    pub fn delete_old(self, groups: &[Info], has_earlier: bool) -> Result<(), String> {
+        let new = Entry::of(groups);
+        let mut catalog = self.update_catalog(&new, has_earlier)?;
+        let (mut old, mut spared, mut foreign) = (Vec::new(), Vec::new(), Vec::new());
+        for file in find(&self.folder, |name| is_backup(name) || is_spared(name))? {
+            match catalog.get(&stem(&file)).filter(|it| !it.ids.is_disjoint(&new.ids)) {
+                None => foreign.push(file),
+                Some(_) if has_spared_name(&file) => spared.push(file),
+                // If the clock was set back, the new backup doesn't have the highest name.
+                Some(_) if file == self.next => {}
+                Some(_) => old.push(file),
+            }
+        }
+        if let Some(first) = foreign.first() {
+            warn(&format!(
+                "backups that stay because they may be of another store, or from before a restore: \
+                 {}, such as {}. Give each store its own directory, or delete them",
+                foreign.len(),
+                first.display()
+            ));
+        }
         let surplus = (old.len() + 1).saturating_sub(self.keep);
         for (place, file) in old[..surplus].iter().enumerate() {
-            let size = size_of(file)?;
-            let next_size = size_of(old.get(place + 1).unwrap_or(&self.next))?;
-            if size / 2 <= next_size {
-                delete(file)?;
-                continue;
+            let next = old.get(place + 1).unwrap_or(&self.next);
+            self.retire(file, next, &mut catalog, &mut spared)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the new backup to the catalog, and drops the files that are gone.
+    fn update_catalog(&self, new: &Entry, has_earlier: bool) -> Result<Catalog, String> {
+        let known = catalog::read(&self.folder)?;
+        // Version 0.6.0 wrote no catalog. Its series goes on, unless this store can't have made it.
+        let adopts = known.is_none() && has_earlier;
+        let (mut known, mut catalog) = (known.unwrap_or_default(), Catalog::new());
+        known.insert(stem(&self.next), new.clone());
+        for file in find(&self.folder, |name| is_backup(name) || is_spared(name))? {
+            let size = size_of(&file)?;
+            let mut entry = match known.get(&stem(&file)) {
+                Some(entry) => entry.clone(),
+                None if adopts || size == 0 => Entry { ids: new.ids.clone(), ..Entry::default() },
+                None => continue,
+            };
+            entry.sizes.insert(FILE_BYTES.into(), size);
+            if has_spared_name(&file) && entry.shrunk.is_empty() {
+                entry.shrunk = entry.sizes.clone();
             }
-            let earlier = find(&self.folder, is_spared)?;
-            let spared = file.with_extension(SPARED);
-            runtime::rename_durably(file, &spared)
-                .map_err(|error| format!("can't rename {}: {error}", file.display()))?;
-            warn(&format!(
-                "{}: kept, because the next backup has shrunk from {size} to {next_size} bytes. If \
-                 no data was lost, delete the file",
-                spared.display()
-            ));
-            for file in earlier {
-                if size_of(&file)? / 2 <= size {
-                    delete(&file)?;
-                }
+            catalog.insert(stem(&file), entry);
+        }
+        catalog::write(&self.folder, &catalog)?;
+        Ok(catalog)
+    }
+
+    /// Deletes a backup, unless it may be the last from before a wrong flush: the next one has less
+    /// than half of it, or of one of its databases.
+    ///
+    /// Such a file gets another name. It stays until a later file is spared for the same sizes, and
+    /// has at least half of each. So a queue that drains every day doesn't fill the disk.
+    fn retire(
+        &self,
+        file: &Path,
+        next: &Path,
+        catalog: &mut Catalog,
+        spared: &mut Vec<PathBuf>,
+    ) -> Result<(), String> {
+        let next_sizes = catalog.get(&stem(next)).map(|it| it.sizes.clone()).unwrap_or_default();
+        let entry = catalog.entry(stem(file)).or_default();
+        let shrunk = shrunk_sizes(&entry.sizes, &next_sizes);
+        let Some((unit, size)) = shrunk.last_key_value() else { return delete(file) };
+        entry.shrunk.clone_from(&shrunk);
+        catalog::write(&self.folder, catalog)?;
+        let renamed = file.with_extension(SPARED);
+        runtime::rename_durably(file, &renamed)
+            .map_err(|error| format!("can't rename {}: {error}", file.display()))?;
+        warn(&format!(
+            "{}: kept, because the next backup has shrunk from {size} to {} {unit}. If no data was \
+             lost, delete the file",
+            renamed.display(),
+            next_sizes.get(unit).unwrap_or(&0)
+        ));
+        for earlier in std::mem::replace(spared, vec![renamed]) {
+            if shrunk_sizes(&catalog[&stem(&earlier)].shrunk, &shrunk).is_empty() {
+                delete(&earlier)?;
+            } else {
+                spared.push(earlier);
             }
         }
         Ok(())
     }
+}
+
+/// Returns the sizes of which `later` has less than half.
+fn shrunk_sizes(earlier: &Sizes, later: &Sizes) -> Sizes {
+    let mut sizes = earlier.clone();
+    sizes.retain(|unit, size| later.get(unit).copied().unwrap_or(0) < size.div_ceil(2));
+    sizes
+}
+
+/// Returns the part of a file's name that stays when it is spared.
+fn stem(file: &Path) -> String {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    name.split('.').next().unwrap_or_default().into()
+}
+
+fn has_spared_name(file: &Path) -> bool {
+    file.to_string_lossy().ends_with(SPARED)
 }
 
 fn size_of(file: &Path) -> Result<u64, String> {

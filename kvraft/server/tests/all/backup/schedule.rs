@@ -1,8 +1,10 @@
 //! Backups that a timer makes: series, pipes, their verification and their age.
 
-use crate::machine::{Machine, fails, program, start_new, stop, succeeds, wait_for};
+use crate::machine::{KillOnDrop, Machine, fails, program, start_new, stop, succeeds, wait_for};
 use std::fs::{self, File};
 use std::process::Stdio;
+
+const CATALOG: &str = ".kvraft-backups.json";
 
 fn backup_age(machine: &Machine) -> Option<u64> {
     let info = machine.client(1).ask("INFO disk");
@@ -13,6 +15,7 @@ fn names_in(folder: &str) -> Vec<String> {
     let entries = fs::read_dir(folder).unwrap();
     let mut names: Vec<_> =
         entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+    names.retain(|name| name != CATALOG);
     names.sort();
     names
 }
@@ -142,5 +145,62 @@ fn a_series_keeps_the_last_backup_from_before_a_flush() {
     let names = names_in(&folder);
     assert_eq!(names.len(), 2);
     succeeds(&format!("verify {folder}/{}", names[0]), "with 1 key");
+    stop(server);
+}
+
+#[test]
+#[cfg(feature = "types")]
+fn a_flushed_database_stays_in_the_series_while_a_queue_keeps_draining() {
+    let (machine, _, server) = start_new(&[]);
+    let (folder, mut client) = (machine.path("series"), machine.client(1));
+    let backup = format!("backup {folder} --keep 1 {}", machine.address(1));
+    client.expect(&[("SETRANGE a 100000 x", "100001"), ("SELECT 1", "OK"), ("MSET b 1 c 2", "OK")]);
+    succeeds(&backup, "");
+    client.expect(&[("FLUSHDB", "OK"), ("SELECT 2", "OK")]);
+    for _ in 0..2 {
+        client.expect(&[("RPUSH jobs a", "1")]);
+        succeeds(&backup, "");
+        client.expect(&[("LPOP jobs", "a")]);
+        succeeds(&backup, "from 1 to 0 keys in database 2");
+    }
+    let names = names_in(&folder);
+    assert_eq!(names.len(), 3);
+    succeeds(&format!("verify {folder}/{}", names[0]), "with 3 keys");
+    stop(server);
+}
+
+#[test]
+fn a_series_deletes_only_the_backups_of_its_own_store() {
+    let machine = Machine::new();
+    let _servers = [1, 2, 3].map(|it| KillOnDrop(machine.start_group(it, &[])));
+    for number in 1..=3 {
+        crate::groups::expect_soon(machine.port(number), "DEL nothing", "0");
+    }
+    let folder = machine.path("series");
+    let backup = |number| format!("backup {folder} --keep 1 {}", machine.address(number));
+    succeeds(&backup(1), "");
+    let first = names_in(&folder).remove(0);
+    for _ in 0..2 {
+        succeeds(&backup(2), "may be of another store");
+    }
+    assert_eq!(names_in(&folder).len(), 2);
+    succeeds(&machine.join(3, 1), "");
+    succeeds(&backup(3), &format!("{first}: deleted"));
+
+    fs::write(format!("{folder}/{CATALOG}"), "{").unwrap();
+    fails(&backup(1), "No old backup was deleted");
+    assert_eq!(names_in(&folder).len(), 3);
+}
+
+#[test]
+fn a_series_without_a_catalog_goes_on_only_for_a_store_that_has_had_backups() {
+    let (machine, _, server) = start_new(&[]);
+    for (name, count) in [("new", 2), ("upgraded", 1)] {
+        let folder = machine.path(name);
+        fs::create_dir(&folder).unwrap();
+        fs::write(format!("{folder}/kvraft-20010101T000000Z.backup"), "old").unwrap();
+        succeeds(&format!("backup {folder} --keep 1 {}", machine.address(1)), "");
+        assert_eq!(names_in(&folder).len(), count, "{name}");
+    }
     stop(server);
 }

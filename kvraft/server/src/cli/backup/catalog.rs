@@ -1,0 +1,77 @@
+//! A file beside a series of backups that says whose each one is, and how large its databases are.
+//!
+//! A backup names no store, and to measure its databases would need as much memory as a server.
+
+use crate::client::{Info, keys_by_database, members, part};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+
+const NAME: &str = ".kvraft-backups.json";
+
+/// The unit of the size of the whole file.
+pub const FILE_BYTES: &str = "bytes";
+
+/// The entries by the names of their files, without the extensions.
+pub type Catalog = BTreeMap<String, Entry>;
+
+/// Sizes by their units, such as "keys in database 1".
+pub type Sizes = BTreeMap<String, u64>;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Entry {
+    /// The ids of the store and of its clusters. At least one outlasts each change of the groups.
+    pub ids: BTreeSet<String>,
+    pub sizes: Sizes,
+    /// The sizes of which the next backup had less than half.
+    pub shrunk: Sizes,
+}
+
+impl Entry {
+    /// Takes the state of one server of each group.
+    pub fn of(groups: &[Info]) -> Self {
+        let mut entry = Self::default();
+        for info in groups {
+            entry.ids.extend(info.get("store_id").cloned());
+            // Version 0.4.0 shows no id.
+            let cluster = info.get("cluster_id").cloned();
+            entry.ids.insert(cluster.unwrap_or_else(|| members(info).join(",")));
+            for (number, keys) in keys_by_database(info) {
+                let bytes = part(info, &format!("database{number}"), "bytes").unwrap_or(0);
+                for (unit, size) in [("keys", keys), ("bytes", bytes)] {
+                    *entry.sizes.entry(format!("{unit} in database {number}")).or_default() += size;
+                }
+            }
+        }
+        entry
+    }
+}
+
+/// Returns `None` if the directory has no catalog yet.
+pub fn read(folder: &Path) -> Result<Option<Catalog>, String> {
+    let file = folder.join(NAME);
+    match fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+        Ok(catalog) => Ok(Some(catalog)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(format!(
+            "can't read {}: {error}. No old backup was deleted. If all backups there are of this \
+             store, delete that file",
+            file.display()
+        )),
+    }
+}
+
+pub fn write(folder: &Path, catalog: &Catalog) -> Result<(), String> {
+    let path = folder.join(NAME);
+    let unfinished = path.with_extension("new");
+    let replace = || -> io::Result<()> {
+        let mut file = File::create(&unfinished)?;
+        file.write_all(&serde_json::to_vec_pretty(catalog)?)?;
+        file.sync_all()?;
+        drop(file);
+        runtime::rename_durably(&unfinished, &path)
+    };
+    replace().map_err(|error| format!("can't write {}: {error}", path.display()))
+}
