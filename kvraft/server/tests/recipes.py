@@ -414,7 +414,8 @@ class Alerts:
 
     def add_imitations(self, figures):
         # Only the servers of a `Machine` have the first metric, and only one that catches up has the second.
-        absent = {"kvraft_differing_servers", "kvraft_catch_up_entries"}
+        # The third needs a --database-limit.
+        absent = {"kvraft_differing_servers", "kvraft_catch_up_entries", "kvraft_database_refusals_total"}
         expect(self.names - {it.split("{")[0] for it in figures[0]}, absent)
         limit = int(figures[0]["kvraft_max_data_bytes"])
         slow = {it: f"{value}+9x20" for it, value in figures[0].items() if re.search(r'le="[+1-9]', it)}
@@ -438,6 +439,7 @@ class Alerts:
             ("HighLatency", slow),
             ("SlowDisk", {"kvraft_syncs_total": "0+100x20", "kvraft_sync_seconds_total": "0+20x20"}),
             ("DataNearLimit", {"kvraft_data_bytes": f"{limit * 0.95}+0x20", "kvraft_memory_limit_bytes": "_x20"}),
+            ("DatabaseFull", {"kvraft_database_refusals_total": "0+9x20"}),
             ("MemoryLow", {"kvraft_memory_bytes": f"{figures[0]['kvraft_memory_limit_bytes']}+0x20"}),
             (None, {"kvraft_backup_age_seconds": "100000+60x20"}),
             ("DiskFull", {"kvraft_disk_has_room": "1+0x5 0+0x14"}),
@@ -466,6 +468,7 @@ class Alerts:
         if is_complete:
             # These alerts are about a whole job, or need users or much data, so only the unit tests fire them.
             expect(self.fired | {"NoBackup", "Absent", "DataShrunk", "UsersFileInvalid", "UsersDiffer"}, set(ALERTS))
+        expect(len(re.findall("severity: (critical|warning)", RULES.read_text())), len(ALERTS))
         run("promtool", "check", "rules", str(RULES))
         unit_tests = DEPLOY / "tests/alerts-test.yml"
         expect(set(re.findall(r'alertname="Kvraft(\w+)"', unit_tests.read_text())), set(ALERTS))

@@ -102,16 +102,19 @@ tests:
           - { labels: '{alertname="KvraftHangs",instance="a"}', value: 1 }
           - { labels: '{alertname="KvraftGroupUnreachable",instance="a"}', value: 1 }
 
-  - name: A rolling restart changes the leader three times
+  - name: Four new leaders are few, and five are too many
     interval: 1m
     input_series:
       - { series: 'kvraft_leader_changes_total{job="kvraft",instance="a"}', values: 0+1x20 }
       - { series: 'kvraft_leader_changes_total{job="kvraft",instance="b"}', values: 1 1 2 3 4x16 }
+      - { series: 'kvraft_leader_changes_total{job="kvraft",instance="c"}', values: 1 2 3 4 5x16 }
+      - { series: 'kvraft_leader_changes_total{job="kvraft",instance="d"}', values: 1 2 3 4 6x16 }
     promql_expr_test:
       - expr: *firing
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="KvraftLeaderChanges",instance="a"}', value: 1 }
+          - { labels: '{alertname="KvraftLeaderChanges",instance="d"}', value: 1 }
 
   - name: The uptime of a server that hangs stands still
     interval: 1m
@@ -178,6 +181,17 @@ tests:
         exp_samples:
           - { labels: '{alertname="KvraftDataNearLimit",instance="a"}', value: 1 }
           - { labels: '{alertname="KvraftDiskFull",instance="a"}', value: 1 }
+
+  - name: A database refuses writes, and another has stopped refusing
+    interval: 1m
+    input_series:
+      - { series: 'kvraft_database_refusals_total{instance="a",database="1"}', values: 0+9x20 }
+      - { series: 'kvraft_database_refusals_total{instance="b",database="1"}', values: 0 9x19 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="KvraftDatabaseFull",instance="a"}', value: 1 }
 
   - name: The memory is nearly used up, or too small for a catch-up
     interval: 1m

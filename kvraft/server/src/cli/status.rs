@@ -3,6 +3,7 @@
 mod cluster;
 mod databases;
 mod groups;
+mod limits;
 mod names;
 mod roster;
 mod scripts;
@@ -38,7 +39,8 @@ Exit status:
   1  no server has answered, or a file can't be read
   2  an option is wrong
   3  with --check or --wait: a majority of the voters is up, but not all servers;
-     with --check also: the users of the servers differ, or a users file is invalid
+     with --check also: the store or a database is full, a server is at --max-clients,
+     the users of the servers differ, or a users file is invalid
   4  with --check or --wait: no majority of the voters is up
 A learner isn't up until it votes. A removed server doesn't count.
 A server of the store is up only if its clients can read all keys. With several groups, the servers of all are asked,
@@ -214,6 +216,9 @@ fn warn_of_servers(clusters: &[Cluster], store: Option<&Store>) {
                 "kvraft: {server} gets no answer from another group, so some commands of its clients fail"
             ));
         }
+        if info.as_ref().is_ok_and(|it| number(it, "disk_has_room") == Some(0)) {
+            warn(&format!("kvraft: {server}: its disk is nearly full. Free some space"));
+        }
         if let Some(numbers) = info.as_ref().ok().and_then(|it| it.get("outrun_database_numbers")) {
             warn(&format!(
                 "kvraft: {server} can't move database {numbers}: clients write faster than it is \
@@ -278,6 +283,9 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
         status = MAJORITY_IS_UP;
     }
     if warn_of_full_servers(&clusters) && arguments.check {
+        status = MAJORITY_IS_UP;
+    }
+    if limits::warn_of_limits(&clusters) && arguments.check {
         status = MAJORITY_IS_UP;
     }
     for problem in users::problems(&clusters, &arguments.servers.access)? {

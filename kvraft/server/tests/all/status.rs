@@ -235,3 +235,24 @@ fn a_wrong_time_is_refused() {
         assert!(code == 2 && why.contains("such as 30s"), "{why}");
     }
 }
+
+#[test]
+#[cfg(feature = "types")]
+fn a_full_database_or_store_fails_the_check_but_a_full_cache_does_not() {
+    let limits = ["--database-limit=1=10KB:allkeys-lru,2=10KB", "--max-data=50KB"];
+    let (machine, _, server) = start_new(&limits);
+    let (address, mut client) = (machine.address(1), machine.client(1));
+    for (database, command, reply, code, text) in [
+        (1, "SETRANGE a 9500 x", "9501", 0, ""),
+        (1, "SETRANGE b 20000 x", "OOM", 0, "database 1 has refused writes"),
+        (2, "SETRANGE a 9500 x", "9501", 0, "database 2 is nearly full"),
+        (2, "SETRANGE b 1000 x", "OOM", 3, "database 2 is full"),
+        (2, "DEL a", "1", 0, ""),
+        (0, "SETRANGE a 45000 x", "45001", 3, "has reached its --max-data"),
+    ] {
+        client.expect(&[(&format!("SELECT {database}"), "OK"), (command, reply)]);
+        expect_soon(&["--check", &address], code, text);
+    }
+    expect_soon(&["--wait=1m", &address], 0, "");
+    stop(server);
+}
