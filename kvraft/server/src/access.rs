@@ -1,7 +1,8 @@
 //! What clients need to reach the servers: the cluster's authority, and a password.
 
+use crate::spelling::{decode, warn_of_odd_password};
 use std::path::PathBuf;
-use std::{env, fs, io};
+use std::{env, fs};
 
 /// The environment variable with the password for clients.
 const VARIABLE: &str = "KVRAFT_PASSWORD";
@@ -26,13 +27,12 @@ impl Access {
     pub fn password(&self) -> Result<Option<String>, String> {
         let (password, source) = match &self.password_file {
             Some(file) => {
-                let text = fs::read_to_string(file).map_err(|error| {
-                    let advice = match error.kind() {
-                        io::ErrorKind::InvalidData => ". Save it as UTF-8",
-                        _ => "",
-                    };
-                    format!("can't read {}: {error}{advice}", file.display())
-                })?;
+                let name = file.display();
+                let bytes =
+                    fs::read(file).map_err(|error| format!("can't read {name}: {error}"))?;
+                // In UTF-8, a byte order mark is a part of the password, which clients may send.
+                let text = String::from_utf8(bytes.clone()).ok().or_else(|| decode(&bytes));
+                let text = text.ok_or_else(|| format!("can't read {name}. Save it as UTF-8"))?;
                 // Editors add a line break at the end.
                 (text.trim_end_matches(['\r', '\n']).to_string(), file.display().to_string())
             }
@@ -47,13 +47,7 @@ impl Access {
         if password.is_empty() {
             return Err(format!("the password in {source} is empty"));
         }
-        let is_odd = |it: char| it.is_whitespace() || ['"', '\'', '\u{feff}'].contains(&it);
-        let ends = password.chars().next().into_iter().chain(password.chars().next_back());
-        if let Some(odd) = ends.into_iter().find(|it| is_odd(*it)) {
-            log::warn!(
-                "the password in {source} begins or ends with {odd:?}. Clients must send that too"
-            );
-        }
+        warn_of_odd_password(&password, &format!("the password in {source}"));
         Ok(Some(password))
     }
 }

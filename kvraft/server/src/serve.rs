@@ -8,16 +8,19 @@ mod limits;
 mod logger;
 mod sentinel;
 mod signals;
+mod sizes;
 #[expect(clippy::disallowed_methods, reason = "it waits for real servers")]
 mod start;
 #[cfg(test)]
 mod tests;
 mod users_file;
+mod variables;
 
 pub use folders::prepare_to_rejoin;
 #[doc(inline)]
 pub use kvraft_host::host_and_port;
 pub use signals::on_stop;
+pub use sizes::size;
 #[doc(hidden)]
 pub use start::Start;
 
@@ -34,9 +37,9 @@ use kvraft_store::Store;
 use limits::CommandLimits;
 use logger::time_of_day;
 use runtime::internal::{Identity, allow_plain_clients, name_unsent_limit, plain_host};
+use sizes::Size;
 use std::io::Read;
 use std::net::SocketAddr;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,18 +90,18 @@ pub struct Serve {
     election_timeout: Duration,
     /// Refuse all but short commands while the commands that clients have sent take more memory
     /// than this
-    #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = any_size)]
-    max_input: usize,
+    #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = Size::parse)]
+    max_input: Size,
     /// Disconnect the client with the most unread answers while those of all clients take more
     /// memory than this
-    #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = any_size)]
-    max_output: usize,
+    #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = Size::parse)]
+    max_output: Size,
     /// Maximum size of all keys and values. Once it is reached, writes that need space are refused.
     ///
     /// Plan for four times as much memory, plus 8 times --log-limit, plus 128MiB.
     /// Sizes can have a unit, as in 4GB or 512MiB.
-    #[arg(long, value_name = "BYTES", default_value = "4GiB", value_parser = any_size)]
-    max_data: usize,
+    #[arg(long, value_name = "BYTES", default_value = "4GiB", value_parser = Size::parse)]
+    max_data: Size,
     #[command(flatten)]
     database_limits: DatabaseLimits,
     #[command(flatten)]
@@ -159,24 +162,6 @@ pub struct Record {
         value_parser = |text: &str| size(text, 1_000_000..=u64::MAX)
     )]
     pub record: Option<u64>,
-}
-
-/// Reads a number of bytes, which may have a unit: 4GB are 4,000,000,000, and 4GiB are
-/// 4,294,967,296.
-///
-/// # Errors
-/// If the text is something else, or the number is not in the range.
-pub fn size(text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
-    let size = parse_size::parse_size(text)
-        .map_err(|_| "it is not a number of bytes, such as 1000000, 4GB or 512MiB")?;
-    if !range.contains(&size) {
-        return Err(format!("{size} is not in {}..={}", range.start(), range.end()));
-    }
-    Ok(size)
-}
-
-fn any_size(text: &str) -> Result<usize, String> {
-    size(text, 0..=usize::MAX as u64).map(|size| size as usize)
 }
 
 /// Returns the words of a list in which people may have put commas, spaces and line breaks.
@@ -279,8 +264,8 @@ impl Serve {
             segment_bytes: self.log_limit,
             election_timeout: self.election_timeout,
             part_bytes: self.part_bytes,
-            max_data: self.max_data,
-            max_output: self.max_output,
+            max_data: self.max_data.bytes,
+            max_output: self.max_output.bytes,
             max_clients: self.max_clients,
         })
     }
@@ -304,6 +289,7 @@ impl Serve {
                     .into(),
             );
         }
+        self.warn_of_likely_mistakes();
         let limited = self.database_limits.bits();
         let prepared = Prepared::with_service_flags::<S, C>(options, advice::WORDING, limited);
         let mut prepared = prepared.map_err(|error| advice::explain(&error))?;
@@ -315,6 +301,16 @@ impl Serve {
             );
         }
         Ok(prepared)
+    }
+
+    fn warn_of_likely_mistakes(&self) {
+        self.max_data.warn_if_doubtful("--max-data");
+        self.max_input.warn_if_doubtful("--max-input");
+        self.max_output.warn_if_doubtful("--max-output");
+        self.database_limits.warn_of_likely_mistakes(self.max_data.bytes);
+        if self.max_clients == 0 {
+            log::warn!("--max-clients 0 doesn't turn the limit off: write a number such as 10000");
+        }
     }
 
     /// Starts to follow the file with the users, if there is one.
@@ -333,8 +329,8 @@ impl Serve {
         owns_process: bool,
     ) -> Result<(Prepared, impl FnOnce() -> (Connect, StoreDispatch) + Send + use<>, Store), String>
     {
-        let database_limits = self.database_limits.get(self.max_data)?;
-        let store = Driver::store(self.max_data).with_limits(&database_limits);
+        let database_limits = self.database_limits.get(self.max_data.bytes)?;
+        let store = Driver::store(self.max_data.bytes).with_limits(&database_limits);
         let users = self.users()?;
         let is_password = users.clone().map(|users| -> PasswordCheck {
             Arc::new(move |password| users.get().log_in(None, password).is_some())
@@ -343,7 +339,7 @@ impl Serve {
         let password = options.password.clone();
         let mut prepared = self.open::<Store, Connection>(options)?;
         let random = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
-        let (me, max_input) = (prepared.me, self.max_input);
+        let (me, max_input) = (prepared.me, self.max_input.bytes);
         let set_up_failover = self.failover.prepare(&mut prepared.node)?;
         let links = prepared.node.links(self.access.certificates.clone());
         let links = links.map_err(|error| format!("can't wait for events: {error}"))?;
@@ -378,6 +374,7 @@ type Connect = Box<dyn FnMut() -> Connection>;
 /// As [`run_service`].
 pub fn run(arguments: &Serve) -> Result<(), String> {
     logger::install();
+    variables::warn_of_unknown(&<Start as clap::CommandFactory>::command());
     let (prepared, protocol, store) = arguments.prepare_store(true)?;
     stop_on_request(&prepared, arguments)?;
     prepared.run(store, protocol()).map_err(|error| advice::explain(&error))?;

@@ -86,8 +86,8 @@ fn parse_slots(text: &str) -> Result<Range<Slot>, String> {
 }
 
 pub fn parse_database(text: &str) -> Result<u8, String> {
-    let text = text.trim();
-    let number = text.strip_prefix("db").unwrap_or(text).parse().ok();
+    let text = text.trim().to_ascii_lowercase();
+    let number = text.strip_prefix("db").unwrap_or(&text).parse().ok();
     number.filter(|it| *it < DATABASES).ok_or_else(|| {
         format!("expected a database from 0 to {}, or several as in 1,2", DATABASES - 1)
     })

@@ -33,7 +33,7 @@ pub struct Import {
 }
 
 fn parse_bytes(text: &str) -> Result<u64, String> {
-    parse_size::parse_size(text).map_err(|_| "write a size such as 500MB or 2GiB".into())
+    parse_size::parse_size(text.trim()).map_err(|_| "write a size such as 500MB or 2GiB".into())
 }
 
 pub fn run(import: &Import) -> Result<ExitCode, String> {

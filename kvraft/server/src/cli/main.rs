@@ -130,7 +130,7 @@ fn arguments() -> Result<Vec<OsString>, String> {
         Some("start") => serve::Start::with_config_file(arguments),
         Some(
             "status" | "backup" | "add" | "remove" | "shrink" | "lead" | "join" | "leave" | "move"
-            | "balance" | "import" | "export" | "restore",
+            | "balance" | "import" | "export" | "restore" | "certificates",
         ) => Ok(Access::with_variables(arguments)),
         _ => Ok(arguments),
     }

@@ -1,8 +1,9 @@
 //! Options that aren't on the command line, but in a file or in environment variables.
 
 use crate::access::Access;
-use crate::serve::{Serve, Start};
-use clap::{Args, Command, CommandFactory};
+use crate::serve::{Serve, Start, variables};
+use crate::spelling::{boolean, decode, invisible_mistake};
+use clap::{Arg, Args, Command, CommandFactory};
 use std::ffi::OsString;
 use std::{env, fs};
 use toml::{Table, Value};
@@ -49,7 +50,35 @@ fn complete(
     };
     options.extend(in_variables(command, variable));
     add(&mut arguments, &options);
-    Ok(arguments)
+    Ok(arguments.into_iter().filter_map(|it| normalize(it, command)).collect())
+}
+
+/// Rewrites `--name=value` as the parser takes it. Returns `None` for a switch that is off.
+fn normalize(argument: OsString, command: &Command) -> Option<OsString> {
+    let pair = argument.to_str().and_then(|it| it.strip_prefix("--")?.split_once('='));
+    let Some((name, value)) = pair else { return Some(argument) };
+    let Some(option) = command.get_arguments().find(|it| it.get_long() == Some(name)) else {
+        return Some(argument);
+    };
+    if is_switch(option)
+        && let Some(is_on) = boolean(value)
+    {
+        return is_on.then(|| format!("--{name}").into());
+    }
+    // Templates write lists as in TOML or JSON. An IPv6 address doesn't end with its bracket.
+    let items = value.trim().strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    if option.get_value_delimiter().is_some()
+        && let Some(items) = items
+    {
+        return Some(format!("--{name}={}", items.replace(['"', '\''], "")).into());
+    }
+    Some(argument)
+}
+
+/// Returns whether an option can do without a value.
+fn is_switch(option: &Arg) -> bool {
+    !option.get_action().takes_values()
+        || option.get_num_args().is_some_and(|it| it.min_values() == 0)
 }
 
 /// Removes `--config FILE` from the arguments, and returns the file.
@@ -70,8 +99,10 @@ fn read(file: &str, command: &Command) -> Result<Table, String> {
     let text = decode(&bytes).ok_or_else(|| format!("{file} isn't a text in UTF-8"))?;
     let known: Vec<_> = names(command).collect();
     let mut options = Table::new();
-    for (name, value) in text.parse::<Table>().map_err(|error| format!("{file}: {error}"))? {
-        let name = name.replace('_', "-");
+    let advice = invisible_mistake(&text).unwrap_or("Write each option as in: max-data = \"4GB\"");
+    let invalid = |error| format!("{file}: {error}{advice}");
+    for (name, value) in text.parse::<Table>().map_err(invalid)? {
+        let name = name.trim_start_matches('-').replace('_', "-").to_lowercase();
         if !known.contains(&name.as_str()) {
             let known = known.join(", ");
             return Err(format!("{file}: there is no option '{name}'. The options are {known}"));
@@ -86,19 +117,6 @@ fn read(file: &str, command: &Command) -> Result<Table, String> {
         }
     }
     Ok(options)
-}
-
-/// Decodes a text. Programs on Windows may write UTF-16, or a mark at the beginning.
-pub(super) fn decode(bytes: &[u8]) -> Option<String> {
-    let utf_16 = |number: fn([u8; 2]) -> u16| {
-        let numbers = bytes[2..].chunks_exact(2).map(|pair| number([pair[0], pair[1]]));
-        char::decode_utf16(numbers).collect::<Result<_, _>>().ok()
-    };
-    match bytes {
-        [0xff, 0xfe, ..] => utf_16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => utf_16(u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, text @ ..] | text => String::from_utf8(text.to_vec()).ok(),
-    }
 }
 
 /// Returns the options of `command` that are in environment variables.
@@ -116,7 +134,7 @@ fn in_variables(command: &Command, variable: impl Fn(&str) -> Option<OsString>) 
 
 /// Returns the value of the environment variable for an option, if it has one.
 fn find(option: &str, variable: impl Fn(&str) -> Option<OsString>) -> Option<String> {
-    let value = variable(&format!("KVRAFT_{}", option.replace('-', "_").to_uppercase()))?;
+    let value = variable(&variables::name_for(option))?;
     // Docker keeps the quotation marks that an `--env-file` has around a value.
     let value = text(&value).trim().trim_matches(['"', '\'']).to_string();
     Some(value).filter(|value| !value.is_empty())
@@ -152,6 +170,8 @@ fn argument(value: &Value) -> Option<String> {
     let text = |value: &Value| match value {
         Value::String(text) => Some(text.clone()),
         Value::Integer(number) => Some(number.to_string()),
+        // Helm writes large numbers as in 4e+09.
+        Value::Float(number) if number.fract() == 0.0 => Some(number.to_string()),
         _ => None,
     };
     match value {
@@ -208,12 +228,28 @@ mod tests {
     }
 
     #[test]
+    fn switches_lists_and_numbers_can_be_written_in_several_ways() {
+        for (text, usual) in [
+            ("plain-clients = 'Yes'\nrecord = 1", "--plain-clients --record"),
+            ("plain-clients = 0\nrecord = 'OFF'", "--plain-clients=false"),
+            ("MAX_DATA = 4e+09\n--max-input = ' 2 GB '", "--max-data 4GB --max-input 2GB"),
+            (r#"peers = '["[::1]:1","b:2"]'"#, "--peers [::1]:1,b:2"),
+        ] {
+            assert_eq!(parse(text.as_bytes(), "").unwrap(), parse(b"", usual).unwrap());
+        }
+        assert_eq!(parse(b"record = true", "--record=no"), parse(b"", ""));
+        assert!(parse(b"plain-clients = 'perhaps'", "").is_err());
+    }
+
+    #[test]
     fn a_file_with_something_else_is_refused() {
         for (text, why) in [
             ("maxdata = 1", "there is no option 'maxdata'. The options are id, peers, data, "),
             ("config = 'x'", "there is no option 'config'"),
             ("data = 1.5", "'data' needs a text"),
             ("max-data = 1\nmax_data = 2", "'max-data' is there twice"),
+            ("max-data = 4GB", "as in: max-data = \"4GB\""),
+            ("id = 1\rrecord = true", "CR alone"),
             ("id", "server.toml: TOML parse error"),
             ("\0i\0d", "server.toml: TOML parse error"),
         ] {

@@ -14,7 +14,7 @@
 //! servers are fewer. So if all of `--peers` were members of an earlier cluster, they were its
 //! majority, and it can't serve beside the new one.
 
-use super::{Serve, advice, host_and_port, logger, on_stop_request, position, words};
+use super::{Serve, advice, host_and_port, logger, on_stop_request, position, variables, words};
 use kvraft_host::operator::{AdminError, MembershipClient, Unusable};
 use kvraft_host::{HostError, client_name};
 use kvraft_rsm::internal::is_same_address;
@@ -56,6 +56,7 @@ impl Start {
     /// Runs the server until it is told to stop. `explain` puts an error of the cluster into words.
     pub fn run(self, explain: fn(&AdminError) -> String) -> Result<(), String> {
         logger::install();
+        variables::warn_of_unknown(&<Self as clap::CommandFactory>::command());
         let mut starter = Starter::new(self, explain)?;
         let shutdown = starter.shutdown.clone();
         on_stop_request(&starter.serve, move || shutdown.request())?;

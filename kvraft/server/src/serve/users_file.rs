@@ -1,6 +1,6 @@
 //! The file of `--users-file`, which a server reads again whenever it changes.
 
-use super::config_file::decode;
+use crate::spelling::{boolean, decode, invisible_mistake, warn_of_odd_password};
 use kvraft_redis::users::{CurrentUsers, DatabaseSet, Role, User, Users};
 use kvraft_store::DATABASES;
 use std::collections::BTreeMap;
@@ -80,7 +80,9 @@ fn parse(text: &str) -> Result<Vec<User>, String> {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let number = before.split('\n').count();
         let line = text.lines().nth(number - 1).unwrap_or_default().trim_start();
-        let advice = if line.starts_with('[') {
+        let advice = if let Some(advice) = invisible_mistake(line) {
+            advice
+        } else if line.starts_with('[') {
             "Name each user once, and put a name with special characters into quotes: [\"a@b\"]"
         } else if line.contains('\\') {
             "Put a password with a backslash into single quotes"
@@ -99,6 +101,7 @@ fn parse(text: &str) -> Result<Vec<User>, String> {
     let mut owners = BTreeMap::new();
     for user in &users {
         for password in &user.passwords {
+            warn_of_odd_password(password, &format!("a password of user {:?}", user.name));
             if let Some(other) = owners.insert(password, &user.name).filter(|it| **it != user.name)
             {
                 return Err(format!(
@@ -125,13 +128,18 @@ fn parse_user(name: &str, fields: &Table) -> Result<User, String> {
     let (mut passwords, mut role, mut databases) = (Vec::new(), None, None);
     let mut may_flush = true;
     for (field, value) in fields {
-        match field.as_str() {
+        if fields.keys().any(|it| it != field && it.eq_ignore_ascii_case(field)) {
+            return Err("it has a field twice, in upper and lower case".into());
+        }
+        match field.to_ascii_lowercase().as_str() {
             "password" | "passwords" => passwords.append(&mut parse_passwords(value)?),
             "role" => role = Some(parse_role(value)?),
-            "database" | "databases" => databases = Some(parse_databases(value)?),
-            "flush" => {
-                may_flush = value.as_bool().ok_or("flush is true or false, without quotes")?;
+            "database" | "databases" => {
+                if databases.replace(parse_databases(value)?).is_some() {
+                    log::warn!("user {name:?} has database and databases: only {field} counts");
+                }
             }
+            "flush" => may_flush = boolean(&as_text(value)).ok_or("flush is true or false")?,
             _ if value.is_table() => return Err("a name with a dot needs quotes: [\"a.b\"]".into()),
             _ => return Err("its only fields are passwords, role, databases and flush".into()),
         }
@@ -160,6 +168,16 @@ fn as_list(value: &Value) -> &[Value] {
     value.as_array().map_or(slice::from_ref(value), Vec::as_slice)
 }
 
+/// Returns a single value without its quotes, and nothing for any other value.
+fn as_text(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.trim().into(),
+        Value::Integer(number) => number.to_string(),
+        Value::Boolean(is_true) => is_true.to_string(),
+        _ => String::new(),
+    }
+}
+
 fn parse_passwords(value: &Value) -> Result<Vec<String>, String> {
     let password = |value: &Value| match value.as_str() {
         Some(text) if !text.is_empty() => Ok(text.to_string()),
@@ -169,10 +187,10 @@ fn parse_passwords(value: &Value) -> Result<Vec<String>, String> {
 }
 
 fn parse_role(value: &Value) -> Result<Role, String> {
-    match value.as_str().map(str::to_ascii_lowercase).as_deref() {
-        Some("read") => Ok(Role::Read),
-        Some("write") => Ok(Role::Write),
-        Some("admin") => Ok(Role::Admin),
+    match as_text(value).to_ascii_lowercase().as_str() {
+        "read" => Ok(Role::Read),
+        "write" => Ok(Role::Write),
+        "admin" => Ok(Role::Admin),
         _ => Err("its role is one of \"read\", \"write\" and \"admin\", each of which includes \
                   those before it"
             .into()),
@@ -184,9 +202,10 @@ fn parse_databases(value: &Value) -> Result<DatabaseSet, String> {
         return Err("it has no database. Leave the line out for all".into());
     }
     let mut databases = DatabaseSet::default();
-    for number in as_list(value) {
-        match number.as_integer().and_then(|it| u8::try_from(it).ok()) {
-            Some(number) if number < DATABASES => databases.insert(number),
+    let items: Vec<_> = as_list(value).iter().map(as_text).collect();
+    for number in items.iter().flat_map(|it| it.split(',')) {
+        match number.trim().parse() {
+            Ok(number @ ..DATABASES) => databases.insert(number),
             _ => {
                 return Err(format!(
                     "its databases are numbers from 0 to {}, such as [0, 1]. Leave the line out \
@@ -218,6 +237,8 @@ mod tests {
             on_windows.into(),
             text.replace('"', "'").replace("passwords", "password").into(),
             text.replace("\"write\"", "\"Write\"").replace("[3]", "3").into(),
+            text.replace("role", "Role").replace("false", "'No'").into(),
+            text.replace("[0, 1]", "'0, 1'").replace("[3]", "['3']").into(),
         ] {
             assert!(parse(bytes) == expected);
         }
@@ -227,6 +248,7 @@ mod tests {
     fn errors_name_the_cause_and_no_password() {
         for (text, why) in [
             ("[a]\npasswords = [secret]", "line 5 isn't valid TOML"),
+            ("[a]\npassword =\u{a0}'secret'", "no-break spaces"),
             ("[root]", "Name each user once"),
             ("[bob@example.com]", "into quotes"),
             ("[a]\npassword = \"secret\\q\"", "into single quotes"),
@@ -238,7 +260,8 @@ mod tests {
             ("[a]\nsecret = 'x'", "its only fields are"),
             ("[a]\nrole = ['read', 'write']", "includes those before it"),
             ("[a]\ndatabases = [64]", "from 0 to 63"),
-            ("[a]\nflush = 'no'", "true or false"),
+            ("[a]\nflush = 'rarely'", "true or false"),
+            ("[a]\nRole = 'read'\nrole = 'admin'", "a field twice"),
             ("[a]\npassword = 'secret'\nrole = 'admin'\nflush = false", "may do everything"),
             ("[a.b]\nrole = 'read'", "needs quotes"),
             ("['a b']", "no spaces"),

@@ -35,6 +35,8 @@ mod machine;
 mod members;
 #[cfg(unix)]
 mod monitoring;
+#[cfg(all(unix, feature = "types"))]
+mod options;
 #[cfg(unix)]
 mod own_service;
 mod pieces;

@@ -1,0 +1,24 @@
+//! The names of the environment variables that stand for options.
+
+use clap::Command;
+use std::env;
+
+const PREFIX: &str = "KVRAFT_";
+
+pub fn name_for(option: &str) -> String {
+    format!("{PREFIX}{}", option.replace('-', "_").to_uppercase())
+}
+
+/// Logs a warning for each variable that looks like an option of `command`, but isn't one.
+pub fn warn_of_unknown(command: &Command) {
+    let options = command.get_arguments().filter_map(|it| it.get_long());
+    let known: Vec<_> = options.chain(["password"]).map(name_for).collect();
+    for (name, _) in env::vars_os() {
+        let name = name.to_string_lossy().into_owned();
+        // Kubernetes sets such variables for each service whose name begins with 'kvraft'.
+        let is_of_service = name.contains("_PORT") || name.contains("_SERVICE_");
+        if name.to_uppercase().starts_with(PREFIX) && !known.contains(&name) && !is_of_service {
+            log::warn!("the variable {name} has no effect: see --help for the options");
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Options as people type them, and settings that are probably mistakes.
+
+use crate::groups::expect_soon;
+use crate::machine::{KillOnDrop, Machine, start_new, stop};
+use std::fs;
+
+#[test]
+fn limits_of_databases_can_be_written_in_several_ways() {
+    let (machine, _, server) = start_new(&[
+        "--database-limit=",
+        "--database-limit=[]",
+        "--database-limit= 1 = 5 MB : ALLKEYS-LRU, DB2=5M:allkeys_lru,",
+        "--database-limit=3=5MB:allkeys-lru; 4=5MB:allkeys-lru\n5=5MB:allkeys-lru",
+        "--database-limit=[\"6=5MB:allkeys-lru\", \"7=5000000:allkeys-lru\"]",
+    ]);
+    expect_soon(machine.port(1), "DEL nothing", "0");
+    let info = machine.client(1).ask("INFO memory");
+    assert_eq!(info.matches("limit=5000000,policy=allkeys-lru").count(), 7, "{info}");
+    assert!(!machine.log(1).contains("--database-limit"), "{}", machine.log(1));
+    stop(server);
+}
+
+#[test]
+fn likely_mistakes_are_named_and_still_work() {
+    let machine = Machine::new();
+    let options = ["--max-data=4mb", "--max-input=0", "--database-limit=1=500,2=3MB,3=3MB"];
+    let variables = "export KVRAFT_MAXCLIENTS=9 KVRAFT_SERVICE_HOST=a KVRAFT_PLAIN_CLIENTS=No";
+    let _server = KillOnDrop(machine.start_after(variables, 1, &machine.address(1), &options));
+    expect_soon(machine.port(1), "CONFIG GET maxmemory", "maxmemory 4000000");
+    let log = machine.log(1);
+    for warning in [
+        "--max-data is 4000000 bytes. Unlike in redis.conf",
+        "--max-input is 0 bytes",
+        "--database-limit of database 1 is 500 bytes",
+        "--database-limit allows 6000500 bytes in all",
+        "KVRAFT_MAXCLIENTS has no effect",
+    ] {
+        assert!(log.contains(warning), "{warning}: {log}");
+    }
+    assert!(!log.contains("KVRAFT_SERVICE_HOST"), "{log}");
+}
+
+#[test]
+fn a_password_file_can_come_from_powershell() {
+    let machine = Machine::new();
+    let text = "\u{feff}secret\r\n".encode_utf16().flat_map(u16::to_le_bytes);
+    fs::write(machine.path("password"), text.collect::<Vec<_>>()).unwrap();
+    let _server =
+        KillOnDrop(machine.start_alone(1, &["--password-file", &machine.path("password")]));
+    expect_soon(machine.port(1), "AUTH secret", "OK");
+}
