@@ -69,10 +69,14 @@ fn other_sites_and_invalid_requests_are_refused() {
         ("POST /frame", format!("{own}Content-Length: 0\r\n"), 400),
         ("POST /frame", format!("{own}Content-Length: 999999999\r\n"), 413),
         ("GET /../Cargo.toml", own.clone(), 404),
+        ("GET /?id=1", format!("{own}Accept: text/html\r\nAccept: */*\r\n"), 200),
+        ("HEAD /", own.clone(), 200),
+        ("HEAD /none", own.clone(), 404),
         ("GET /", format!("{own}Origin: http://{}\r\n", server.host), 200),
     ] {
         let response = server.ask(&format!("{route} HTTP/1.1\r\n{headers}\r\n"));
         assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{headers}: {response}");
+        assert_eq!(response.ends_with("\r\n\r\n"), route.starts_with("HEAD"), "{route}");
     }
 }
 

@@ -13,6 +13,9 @@ use std::time::Duration;
 const MAX_HEAD: u64 = 32 << 10;
 const MAX_BODY: usize = 256 << 10;
 
+/// Each of these may occur only once. All others are ignored.
+const USED_HEADERS: [&str; 3] = ["content-length", "host", "origin"];
+
 /// How many connections are served at once. A browser opens up to six, and may leave them idle.
 const THREADS: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,8 +53,9 @@ fn invalid(why: impl std::fmt::Display) -> Response {
 }
 
 struct Head {
-    /// The method and the path, such as `GET /`.
-    route: String,
+    method: String,
+    /// Without the query, which editors and proxies add.
+    path: String,
     /// The names are in lower case.
     headers: BTreeMap<String, String>,
 }
@@ -65,15 +69,18 @@ impl Head {
         };
         let first = next()?;
         let (route, _) = first.rsplit_once(" HTTP/1.").ok_or_else(|| invalid("it isn't HTTP"))?;
+        let (method, target) = route.split_once(' ').ok_or_else(|| invalid("it lacks a path"))?;
+        let path = target.split_once('?').map_or(target, |(path, _)| path);
         let mut headers = BTreeMap::new();
         loop {
             let line = next()?;
             if line.is_empty() {
-                return Ok(Self { route: route.into(), headers });
+                return Ok(Self { method: method.into(), path: path.into(), headers });
             }
             let (name, value) =
                 line.split_once(':').ok_or_else(|| invalid("a header lacks `:`"))?;
-            if headers.insert(name.to_lowercase(), value.trim().into()).is_some() {
+            let is_used = USED_HEADERS.iter().any(|it| it.eq_ignore_ascii_case(name));
+            if is_used && headers.insert(name.to_lowercase(), value.trim().into()).is_some() {
                 return Err(invalid(format!("the header {name} occurs twice")));
             }
         }
@@ -113,14 +120,17 @@ impl Server {
         let mut input = BufReader::new(connection);
         // A browser would take a refusal on an idle connection for the answer to its next request.
         input.fill_buf()?;
-        let (Ok(response) | Err(response)) = self.respond(&mut input);
+        let head = Head::read(&mut input);
+        let omits_body = head.as_ref().is_ok_and(|it| it.method == "HEAD");
+        let (Ok(response) | Err(response)) = head.and_then(|it| self.respond(&it, &mut input));
         let Response { status, content_type, body } = response;
         let text = format!(
             "HTTP/1.1 {status}\r\nContent-Type: {content_type}; charset=utf-8\r\n\
              Content-Length: {}\r\nContent-Security-Policy: {POLICY}\r\n\
              X-Content-Type-Options: nosniff\r\nCache-Control: no-store\r\n\
-             Connection: close\r\n\r\n{body}",
-            body.len()
+             Connection: close\r\n\r\n{}",
+            body.len(),
+            if omits_body { "" } else { &body }
         );
         connection.write_all(text.as_bytes())?;
         // With unread bytes, closing would reset the connection, and a refusal could be lost.
@@ -128,15 +138,15 @@ impl Server {
         io::copy(&mut input.take(4 * MAX_BODY as u64), &mut io::sink()).map(drop)
     }
 
-    fn respond(&self, mut input: impl BufRead) -> Result<Response, Response> {
-        let head = Head::read(&mut input)?;
-        self.check_site(&head)?;
-        let (content_type, body) = match head.route.as_str() {
-            "GET /" => ("text/html", PAGE.replace("{{version}}", labgob::internal::RELEASE)),
-            "GET /page.css" => ("text/css", STYLE.concat()),
-            "GET /page.js" => ("text/javascript", SCRIPT.concat()),
-            "GET /start" => ("application/json", json!(self.start).to_string()),
-            "POST /frame" => {
+    fn respond(&self, head: &Head, input: impl Read) -> Result<Response, Response> {
+        self.check_site(head)?;
+        let method = if head.method == "HEAD" { "GET" } else { &head.method };
+        let (content_type, body) = match (method, head.path.as_str()) {
+            ("GET", "/") => ("text/html", PAGE.replace("{{version}}", labgob::internal::RELEASE)),
+            ("GET", "/page.css") => ("text/css", STYLE.concat()),
+            ("GET", "/page.js") => ("text/javascript", SCRIPT.concat()),
+            ("GET", "/start") => ("application/json", json!(self.start).to_string()),
+            ("POST", "/frame") => {
                 let plan = serde_json::from_slice(&head.read_body(input)?).map_err(invalid)?;
                 ("application/json", self.frame(plan).to_string())
             }
