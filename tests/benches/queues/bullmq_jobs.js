@@ -1,11 +1,11 @@
 // BullMQ's producer and worker for `run`, and its test of speed.
-const { appendFileSync } = require('fs');
+const { appendFileSync, existsSync, rmSync } = require('fs');
 const { createInterface } = require('readline');
 const { setTimeout: sleep } = require('timers/promises');
 const { Queue, Worker: JobWorker } = require('bullmq');
 
 const at = (port) => ({ host: '127.0.0.1', port: Number(port) });
-const { DATABASE, PORT, SENTINELS } = process.env;
+const { DATABASE, MIXED, PORT, SENTINELS } = process.env;
 const place = SENTINELS ? { sentinels: SENTINELS.split(' ').map(at), name: 'jobs' } : at(PORT);
 const connection = { ...place, db: Number(DATABASE), retryStrategy: () => 500 };
 const log = (error) => console.error(error.message);
@@ -15,16 +15,26 @@ function produce() {
   const addAll = async () => {
     const queue = new Queue('jobs', { connection }).on('error', log);
     for await (const number of lines) {
-      while (!(await queue.add('job', { number }, { jobId: `job-${number}` }).catch(log))) await sleep(200);
+      const delay = MIXED && number % 10 === 5 ? 2000 : 0;
+      while (!(await queue.add('job', { number }, { jobId: `job-${number}`, delay }).catch(log))) await sleep(200);
       appendFileSync('accepted', `${number}\n`);
     }
   };
   return Promise.all(Array.from({ length: 6 }, addAll));
 }
 
+// If `run` has doomed the job, its worker dies first, once.
+async function doJob({ data: { number } }) {
+  if (existsSync(`doomed-${number}`)) {
+    rmSync(`doomed-${number}`);
+    process.kill(process.pid, 'SIGKILL');
+  }
+  appendFileSync('done', `${number}\n`);
+}
+
 function work() {
   const options = { connection, concurrency: 8, maxStalledCount: 100, lockDuration: 5000, stalledInterval: 2000, runRetryDelay: 1000 };
-  new JobWorker('jobs', async (job) => appendFileSync('done', `${job.data.number}\n`), options).on('error', log);
+  new JobWorker('jobs', doJob, options).on('error', log);
 }
 
 async function speed() {

@@ -5,7 +5,7 @@ import os
 import sys
 
 from celery import Celery
-from producer import produce, record
+from producer import delay, produce, work
 
 database = os.environ["DATABASE"]
 sentinels = ";".join(f"sentinel://127.0.0.1:{port}/{database}" for port in os.environ["SENTINELS"].split())
@@ -25,8 +25,8 @@ app.conf.update(
         "unacked_mutex_expire": 5,
     },
 )
-task = app.task(record)
+task = app.task(work)
 if sys.argv[1] == "produce":
-    produce(lambda number: task.apply_async(("done", number), task_id=f"job-{number}"))
+    produce(lambda number: task.apply_async((number,), task_id=f"job-{number}", countdown=delay(number) or None))
 else:
     app.worker_main(["worker", "--concurrency=2", f"--hostname=worker{os.getpid()}"])
