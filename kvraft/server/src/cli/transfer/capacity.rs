@@ -23,7 +23,7 @@ struct Server {
     address: String,
     info: Info,
     max_value: Option<usize>,
-    /// Only an admin may ask for it.
+    /// Only an admin may ask for it, but all users see a disk that is nearly full.
     free_disk: Option<u64>,
 }
 
@@ -39,7 +39,8 @@ impl Server {
         }
         let address = server.server;
         let sizes = finish(kvraft_groups::internal::sizes(admin, slice::from_ref(&address), None));
-        let free_disk = sizes.map(|it| it.free_bytes);
+        let is_full = number(&info, "disk_has_room") == Some(0);
+        let free_disk = if is_full { Some(0) } else { sizes.map(|it| it.free_bytes) };
         Some(Self { address, info, max_value: max_value(&replies[1]), free_disk })
     }
 }
@@ -74,7 +75,7 @@ impl Group {
     }
 
     pub fn tells_disk_space(&self) -> bool {
-        self.servers.iter().any(|it| it.free_disk.is_some())
+        self.servers.iter().any(|it| it.free_disk > Some(0))
     }
 
     pub fn has_database_limits(&self) -> bool {

@@ -112,3 +112,24 @@ fn no_command_moves_a_database_to_a_limit_that_it_exceeds() {
         fails(&format!("{command} --store {store}"), REFUSAL);
     }
 }
+
+#[test]
+fn a_user_who_cannot_see_the_disks_replaces_a_database_only_if_it_does_not_grow() {
+    let machine = Machine::new();
+    let [users, admin, writer, file] = ["users", "a", "w", "file"].map(|it| machine.path(it));
+    let text = "[a]\npassword = 'a'\nrole = 'admin'\n[w]\npassword = 'w'\nrole = 'write'";
+    for (path, text) in [(&users, text), (&admin, "a"), (&writer, "w")] {
+        std::fs::write(path, text).unwrap();
+    }
+    let _server = KillOnDrop(machine.start_alone(1, &["--users-file", &users]));
+    let address = machine.address(1);
+    succeeds(&format!("status --wait 1m {address} --password-file {admin}"), "");
+    let mut client = machine.client(1);
+    client.expect(&[("AUTH w", "OK"), ("MSET a 1 b 2", "OK")]);
+    succeeds(&format!("backup {file} {address} --password-file {admin}"), "");
+    let restore = format!("restore {file} --cluster {address} --database 0 --replace");
+    succeeds(&format!("{restore} --password-file {writer}"), "keys copied: 2");
+    client.expect(&[("DEL a", "1")]);
+    fails(&format!("{restore} --password-file {writer}"), "Log in as an admin");
+    succeeds(&format!("{restore} --password-file {admin}"), "keys copied: 2");
+}

@@ -38,15 +38,15 @@ pub fn check(
     for (number, added) in bytes_by_group(shares, &capacity, database, target.is_split) {
         let group = capacity.groups.get(&number).filter(|it| it.answers());
         let group = group.ok_or("some servers don't tell their limits: see 'kvraft status'")?;
-        if deletes && !group.tells_disk_space() {
+        let present = group.size_of(database.into());
+        group.check(added, present).map_err(|why| format!("the database {why}"))?;
+        if deletes && added > present && !group.tells_disk_space() {
             return Err(format!(
                 "{} doesn't tell its free disk space, so the keys may not fit. Log in as an admin, \
                  or delete the present keys with FLUSHDB",
                 group.name
             ));
         }
-        let present = group.size_of(database.into());
-        group.check(added, present).map_err(|why| format!("the database {why}"))?;
         deleted += present;
         target.max_value = target.max_value.min(group.max_value());
     }
