@@ -24,15 +24,27 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     parse_time(text).filter(|_| text.ends_with("ms"))
 }
 
-/// Parses the value of an option as [`parse_time`] does. A whole number without a unit means seconds.
+/// Parses the value of an option as [`parse_time`] does, but also with spaces, capitals and units
+/// in words. A whole number without a unit means seconds.
 ///
 /// ```
 /// assert_eq!(labrpc::parse_time_option("90"), labrpc::parse_time_option("1.5m"));
+/// assert_eq!(labrpc::parse_time_option(" 2 Minutes"), labrpc::parse_time_option("120sec"));
 /// assert!(labrpc::parse_time_option("soon").unwrap_err().contains("such as 30s"));
 /// ```
 pub fn parse_time_option(text: &str) -> Result<Duration, String> {
+    let text = text.trim().to_ascii_lowercase();
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let unit = match unit.strip_suffix('s').unwrap_or(unit) {
+        "msec" | "millisecond" => "ms",
+        "sec" | "second" => "s",
+        "min" | "minute" => "m",
+        "hr" | "hour" => "h",
+        _ => unit,
+    };
+    let time = parse_time(&format!("{}{unit}", number.trim_end()));
     let seconds = || text.parse().ok().map(|it: u32| Duration::from_secs(it.into()));
-    parse_time(text).or_else(seconds).ok_or_else(|| "expected a time such as 30s, 10m or 1h".into())
+    time.or_else(seconds).ok_or_else(|| "expected a time such as 30s, 10m or 1h".into())
 }
 
 /// Parses a time as people write it, exactly: `500ms`, `1.5s`, `2m`. Returns `None` without a unit.
