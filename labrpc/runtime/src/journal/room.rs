@@ -60,6 +60,12 @@ impl Journal {
         Ok(())
     }
 
+    /// Returns whether [`check_room`](Self::check_room) must be called. Each batch notices a part
+    /// that waits for space, but an idle server has no batches.
+    pub(crate) fn needs_room_check(&self) -> bool {
+        !self.has_room() || self.parts_in_progress() > 0 && self.parts.is_stuck()
+    }
+
     /// Looks whether the next snapshot has room, and deletes old segments if it needs their space,
     /// or if the state has become much smaller. Returns how many bytes are missing.
     pub(super) fn check_parts(&mut self) -> io::Result<u64> {

@@ -305,7 +305,11 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
     /// Logs when the disk becomes full, and checks once a second whether it has room again.
     fn watch_room(&mut self) -> Result<(), Error> {
         let clock = self.state.clock;
-        if !self.status.has_room && clock.now() >= self.next_room_check {
+        let journal = &self.state.journal;
+        if journal.needs_room_check()
+            && !journal.is_syncing()
+            && clock.now() >= self.next_room_check
+        {
             self.next_room_check = clock.now() + Duration::from_secs(1);
             self.state.journal.check_room().map_err(|error| format!("the disk failed: {error}"))?;
         }

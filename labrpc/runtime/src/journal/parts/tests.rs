@@ -283,7 +283,7 @@ fn a_part_gets_the_space_of_the_next_segment_although_free_space_is_unknown() {
     recorded.leave_free(0);
     recorded.with_recorder(|recorder| recorder.hides_free_space = true);
     journal.save_part(1, 0, &vec![1; 100_000]);
-    wait_until(|| journal.parts.is_stuck());
+    wait_until(|| journal.needs_room_check());
     journal.check_room().unwrap();
     wait_until(|| journal.parts_in_progress() == 0);
 }
