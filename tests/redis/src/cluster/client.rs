@@ -33,6 +33,12 @@ pub struct Client {
     pub history: Vec<Conversation>,
 }
 
+pub struct LateWrite {
+    pub stream: Stream,
+    pub sent: SimTime,
+    pub timeout: Duration,
+}
+
 struct Line {
     stream: Stream,
     is_accepted: bool,
@@ -83,14 +89,29 @@ impl Client {
         (self.pipelines, self.wake_at) = Default::default();
     }
 
-    /// Takes the commands that a connection has sent after a time out of the history. An answer to
-    /// them, or an effect, is then a failure. Returns whether there were any.
+    /// Takes the open commands that a connection has sent after a time out of the history. An
+    /// answer to them, or an effect, is then a failure. Returns whether there were any.
     pub fn retract(&mut self, stream: Stream, after: SimTime) -> bool {
         let (Some(line), Some(conversation)) = (&self.line, self.history.last_mut()) else {
             return false;
         };
         line.stream == stream
-            && conversation.requests.extract_if(.., |it| it.sent > after).count() > 0
+            && conversation.requests.extract_if(line.answered.., |it| it.sent > after).count() > 0
+    }
+
+    /// Returns the write that it has sent to give it up, if it still waits for that.
+    pub fn late_write(&self) -> Option<LateWrite> {
+        let (_, request) = self.unanswered()?;
+        let timeout_ms = match self.pipelines.front()?.ending? {
+            Ending::HalfClose => 0,
+            Ending::HalfCloseAfterMs(ms) | Ending::LeaveAfterMs(ms) => ms,
+        };
+        let (stream, timeout) = (self.line.as_ref()?.stream, Duration::from_millis(timeout_ms));
+        is(request.words.last()?, "late").then_some(LateWrite {
+            stream,
+            sent: request.sent,
+            timeout,
+        })
     }
 
     fn half_close(&mut self, now: SimTime, wires: &mut Wires) {

@@ -18,6 +18,7 @@ use runtime::{Frontend, Phase, Status};
 use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -239,6 +240,14 @@ impl Node {
 
     pub fn runs_script(&self) -> bool {
         matches!(self.machine.pace.stall, Some(Stall::Script { .. }))
+    }
+
+    /// Returns when the running script has begun, and when it will end.
+    pub fn script_time(&self) -> Option<Range<SimTime>> {
+        let Some(Stall::Script { until }) = self.machine.pace.stall else { return None };
+        let end = until.since(Instant::ZERO);
+        let start = end.checked_sub(Duration::from_millis(self.machine.limits.script_ms?))?;
+        Some(SimTime::ZERO + start..SimTime::ZERO + end)
     }
 
     /// Returns what the server has sent. Call this only when its writes are durable.

@@ -1,8 +1,8 @@
-//! A server is frozen, its clients go on elsewhere, and it thaws.
+//! Clients give up during a stall, and go on elsewhere.
 
 use crate::moves::two_groups;
 use crate::{CaseBuilder, case};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Lets a server take a later write before the thaw, and checks that this write stays.
 fn keeps_later_write(case: CaseBuilder, server: usize) {
@@ -59,4 +59,104 @@ fn a_read_is_repeated_and_a_short_freeze_fails_no_write() {
     case(&["300ms isolate n1", "500ms pause n1", "1900ms rejoin n1", "2000ms resume n1"])
         .at(400, 1, "SET {a}0 open")
         .passes(&[r#"GET {a}0 -> "open""#, "!UNKNOWN"]);
+}
+
+const SLOW_WRITE: &str = "EVAL $slow_append 1 {a}1 s";
+const SLOW_READ: &str = "EVAL_RO $slow_peek 1 {a}r";
+
+/// Adds a client that connects early, and then sends one pipeline.
+fn sends(case: CaseBuilder, at_ms: u64, server: usize, text: &str, ending: &Value) -> CaseBuilder {
+    let mut case = case.at(0, server, "EXISTS {a}0");
+    let commands: Vec<_> = text.split(';').collect();
+    let client = case.0["clients"].as_array_mut().unwrap().last_mut().unwrap();
+    let pipeline = json!({"at_ms": at_ms, "ending": ending, "commands": commands});
+    client.as_array_mut().unwrap().push(pipeline);
+    case
+}
+
+/// Returns a case with a job for each kind of server: leaders and followers, of the group with the
+/// keys and of another one. Its slow scripts take this long.
+fn at_each_server(script_ms: u64) -> impl Iterator<Item = (CaseBuilder, usize)> {
+    let alone = [0, 1].map(|server| (case(&[]), server));
+    let with_groups = [0, 1, 3, 4].map(|server| (two_groups(&[]), server));
+    alone.into_iter().chain(with_groups).map(move |(case, server)| {
+        let case = case.with("limits", json!({"script_ms": script_ms}));
+        (case.with("fault_phase_ms", json!(1_000)).at(0, 2, "RPUSH {a}q job"), server)
+    })
+}
+
+fn changes_nothing(case: CaseBuilder) {
+    case.at(7_000, 2, "STRLEN {a}0;LLEN {a}q").passes(&["STRLEN {a}0 -> 0", "LLEN {a}q -> 1"]);
+}
+
+#[test]
+fn no_kind_of_write_is_started_after_a_script_if_its_client_has_given_up() {
+    let writes = [
+        "SET {a}0 open",
+        "RPOP {a}q",
+        "MULTI;SET {a}0 open;RPOP {a}q;EXEC",
+        "SET {a}0 open;HELLO 2;RPOP {a}q",
+        "EVAL $append 1 {a}0 open",
+        "BLPOP {a}q 0",
+        "BLMOVE {a}q {a}r LEFT LEFT 0",
+    ];
+    for (script, ending) in [(SLOW_WRITE, "half_close_after_ms"), (SLOW_READ, "leave_after_ms")] {
+        for write in writes {
+            for (case, server) in at_each_server(2_000) {
+                let case = case.at(500, 2, script);
+                changes_nothing(sends(case, 600, server, write, &json!({ending: 500})));
+            }
+        }
+    }
+}
+
+#[test]
+fn writes_that_wait_behind_several_scripts_are_dropped() {
+    let ending = json!({"half_close_after_ms": 1_600});
+    for (script_ms, scripts) in [(1_500, 2), (400, 10)] {
+        for (mut case, server) in at_each_server(script_ms) {
+            for _ in 0..scripts {
+                case = sends(case, 500, 2, SLOW_WRITE, &Value::Null);
+            }
+            changes_nothing(sends(case, 950, server, "EVAL $append 1 {a}0 open", &ending));
+        }
+    }
+}
+
+#[test]
+fn more_writes_than_a_link_has_under_way_are_dropped() {
+    for (case, server) in at_each_server(2_000) {
+        let mut case = case.at(500, 2, SLOW_WRITE);
+        for _ in 0..70 {
+            case = sends(case, 600, server, "RPUSH {a}q late", &json!("half_close"));
+        }
+        changes_nothing(case);
+    }
+}
+
+#[test]
+fn a_write_that_has_waited_for_a_leader_is_dropped() {
+    let faults = ["300ms isolate n1", "2500ms rejoin n1"];
+    for case in [case(&faults), two_groups(&faults)] {
+        let case = case.at(0, 2, "RPUSH {a}q job");
+        changes_nothing(sends(case, 400, 1, "SET {a}0 open", &json!("half_close")));
+    }
+}
+
+#[test]
+fn a_client_that_has_closed_its_direction_is_served_after_its_own_slow_commands() {
+    let pipeline = format!("{SLOW_WRITE};{SLOW_READ};HELLO 2;{SLOW_READ};APPEND {{a}}0 end");
+    for (case, server) in at_each_server(2_000) {
+        sends(case, 500, server, &pipeline, &json!("half_close")).passes(&["end -> 3"]);
+    }
+}
+
+#[test]
+fn a_short_wait_drops_nothing_and_a_patient_client_outlasts_a_long_one() {
+    for (script_ms, ending) in [(700, json!("half_close")), (5_000, Value::Null)] {
+        for (case, server) in at_each_server(script_ms) {
+            let case = case.at(500, 2, SLOW_WRITE);
+            sends(case, 600, server, "APPEND {a}0 end", &ending).passes(&["end -> 3"]);
+        }
+    }
 }
