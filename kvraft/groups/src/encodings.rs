@@ -1,8 +1,9 @@
 //! Meanings that are encoded in other values of the messages between groups, because released
 //! servers know no others.
 
-use crate::message::Answer;
-use kvraft_rsm::NoAnswer;
+use crate::message::{Answer, Ask, Request};
+use kvraft_rsm::internal::Envelope;
+use kvraft_rsm::{ClientId, NoAnswer, OnceOp, Seq, SessionId};
 use kvraft_store::group::{GroupOp, Plan, Refusal, Route};
 use kvraft_store::{Command, Response};
 
@@ -30,6 +31,21 @@ pub(super) fn ping(plan: Plan) -> GroupOp {
 pub(super) fn empty_read() -> GroupOp {
     let route = Route { slots: Vec::new(), own_since: None };
     GroupOp::Client { route, command: Command::All(Vec::new()) }
+}
+
+/// Returns the request that withdraws the write with this id. It has no reply. Versions up to 0.6.0
+/// reply with [`TRY_AGAIN`], which matches no RPC.
+pub(super) fn withdrawal(id: u64) -> Request {
+    let session = SessionId { client: ClientId::new(id), since: 0 };
+    let op = Envelope::new(Envelope::WITHDRAWAL, &id).into();
+    Request { id: SECOND_OPINION, to: None, ask: Ask::Do(OnceOp { session, seq: Seq::new(1), op }) }
+}
+
+/// Returns the id of the write that a request withdraws, if it is a withdrawal.
+#[inline]
+pub fn as_withdrawal(request: &Request) -> Option<u64> {
+    let Request { id: SECOND_OPINION, ask: Ask::Do(op), .. } = request else { return None };
+    Envelope::try_from(&op.op).ok().filter(|it| it.kind == Envelope::WITHDRAWAL)?.open().ok()
 }
 
 /// What an [`Answer`] says about an operation.

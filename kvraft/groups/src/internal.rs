@@ -4,6 +4,7 @@
 //! The same holds for the variants `Ask::Sizes` and `Answer::Sizes`.
 
 pub use crate::condition::Condition;
+pub use crate::encodings::as_withdrawal;
 pub use crate::message::Sizes;
 pub use crate::visits::{Visit, as_visit};
 
@@ -59,6 +60,16 @@ pub trait MemberExt {
 
     /// Sends such a command again. It still takes effect at most once.
     fn repeat(&mut self, now: Instant, session: usize);
+
+    /// Does what [`Gateway::withdraw`] does, at whichever group the write waits.
+    fn withdraw<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, session: usize);
+
+    /// Withdraws the writes of other servers that pass a test of their sender and their id.
+    fn withdraw_forwarded<R: Consensus>(
+        &self,
+        gateway: &mut Gateway<Store, R>,
+        is_meant: impl Fn(usize, u64) -> bool,
+    );
 
     /// Ends the writes under way without an answer, because a freeze has outlasted their deadline.
     fn expire_writes<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant);
@@ -151,6 +162,25 @@ impl MemberExt for Member {
         self.router.repeat(now, &self.view, &mut self.rpcs, session);
     }
 
+    fn withdraw<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, session: usize) {
+        gateway.withdraw(session);
+        for id in self.router.withdraw(session).into_iter().chain(self.pins.rpc(session)) {
+            self.rpcs.withdraw(gateway, id);
+        }
+    }
+
+    fn withdraw_forwarded<R: Consensus>(
+        &self,
+        gateway: &mut Gateway<Store, R>,
+        is_meant: impl Fn(usize, u64) -> bool,
+    ) {
+        for (session, request) in &self.requests {
+            if is_meant(request.sender, request.id) {
+                gateway.withdraw(*session);
+            }
+        }
+    }
+
     fn expire_writes<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant) {
         self.router.expire_writes(now, &mut self.rpcs);
         self.pins.expire(&mut self.rpcs, &mut self.finished);
@@ -160,6 +190,7 @@ impl MemberExt for Member {
     fn has_work(&self, now: Instant) -> bool {
         self.router.next_wakeup().is_some_and(|at| at <= now)
             || self.rpcs.has_work()
+            || !self.rpcs.requests.is_empty()
             || !self.replies.is_empty()
             || !self.visits.new.is_empty()
     }

@@ -111,6 +111,11 @@ impl Pins {
         way.is_some()
     }
 
+    /// Returns the RPC of a session's write, if it has one.
+    pub fn rpc(&self, session: usize) -> Option<u64> {
+        if let Some(Some(Way::Rpc(id))) = self.ways.get(session) { Some(*id) } else { None }
+    }
+
     /// Gives up the writes with RPCs. The gateway gives up its own.
     pub fn expire(&mut self, rpcs: &mut Rpcs, finished: &mut VecDeque<Finished<Response>>) {
         for (session, way) in self.ways.iter_mut().enumerate() {

@@ -62,6 +62,8 @@ struct Job {
     cursor: Cursor,
     deadline: Instant,
     is_any_done: bool,
+    /// Whether it begins no further pass.
+    is_withdrawn: bool,
     why_unanswered: NoAnswer,
     sender: Sender,
     /// The latest piece of a kept job, unless it is known not to be done.
@@ -123,6 +125,7 @@ impl Router {
             cursor: Cursor::default(),
             deadline,
             is_any_done: false,
+            is_withdrawn: false,
             why_unanswered: NoAnswer::NoMajority,
             sender,
             in_doubt: None,
@@ -163,6 +166,13 @@ impl Router {
         }
         self.due.retain(|(_, due)| *due != session);
         true
+    }
+
+    /// Lets a command that writes begin no further pass. Returns its RPCs under way.
+    pub fn withdraw(&mut self, session: usize) -> Vec<u64> {
+        let Some(job) = self.jobs.get_mut(&session) else { return Vec::new() };
+        job.is_withdrawn = job.parts.iter().any(|part| !part.command.is_read());
+        job.pieces.iter().map(|(id, _)| *id).collect()
     }
 
     pub fn on_outcome<M>(
@@ -266,6 +276,9 @@ impl Router {
                     self.unanswered.insert(session, job);
                 }
                 finished.push_back((session, outcome));
+            } else if job.is_withdrawn {
+                job.give_up(&[job.first_open], NoAnswer::Superseded);
+                self.due.insert((now, session));
             } else if job.sender != Sender::ServerAgain && job.give_up_silent(view, detector) {
                 self.due.insert((now, session));
             } else {
@@ -446,6 +459,9 @@ impl Job {
         let mut responses: Vec<_> = responses.collect();
         if !responses.is_empty() && responses.iter().all(|it| *it == UNANSWERED) {
             return Err(self.why_unanswered);
+        }
+        if self.is_withdrawn && self.why_unanswered == NoAnswer::Superseded {
+            return Err(NoAnswer::Superseded);
         }
         let is_done = self.is_any_done || responses.is_empty();
         let response = if self.is_all { Response::All(responses) } else { responses.remove(0) };

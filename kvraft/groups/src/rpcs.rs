@@ -8,7 +8,7 @@
 //! its group first. While the group does long work, the operation waits without a limit.
 
 use super::contacts::Trouble;
-use super::encodings::{Outcome, SECOND_OPINION};
+use super::encodings::{Outcome, SECOND_OPINION, withdrawal};
 use super::view::View;
 use super::visits::{Visitor, Visits, as_visit};
 use super::{Answer, Ask, Cx, Request};
@@ -112,6 +112,8 @@ struct Rpc {
     is_in_doubt: bool,
     /// Whether it has waited for a survey, and has heard of no long work since.
     has_surveyed: bool,
+    /// Whether it only waits for the answers to its copies.
+    is_withdrawn: bool,
 }
 
 enum Sent {
@@ -124,6 +126,13 @@ impl Rpc {
     fn is_misrouted(&self, view: &View) -> bool {
         let Some((route, command)) = self.of_client() else { return false };
         (self.copies == 0 || command.is_read()) && view.has_moved(route)
+    }
+
+    fn withdraw(&mut self, id: u64, requests: &mut VecDeque<(String, Request)>) {
+        if !self.is_withdrawn && self.of_client().is_some_and(|(_, command)| !command.is_read()) {
+            self.is_withdrawn = true;
+            requests.extend(self.asked.iter().map(|address| (address.clone(), withdrawal(id))));
+        }
     }
 
     fn of_client(&self) -> Option<(&Route, &Command)> {
@@ -189,6 +198,7 @@ impl Rpcs {
             pause: MIN_PAUSE,
             is_in_doubt: false,
             has_surveyed: false,
+            is_withdrawn: false,
         };
         self.by_id.insert(self.last_id, Box::new(rpc));
         self.unsent.push(self.last_id);
@@ -208,9 +218,21 @@ impl Rpcs {
         id
     }
 
+    /// Sends a client's write no more, and asks the servers that have it not to start it.
+    pub fn withdraw<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, id: u64) {
+        let Some(rpc) = self.by_id.get_mut(&id) else { return };
+        rpc.withdraw(id, &mut self.requests);
+        if let Some(Sent::Local(session)) = rpc.sent {
+            gateway.withdraw(session);
+        }
+    }
+
     /// Stops waiting for an RPC. Its operation may still be done.
     pub fn cancel(&mut self, id: u64) {
-        let Some(rpc) = self.by_id.remove(&id) else { return };
+        let Some(mut rpc) = self.by_id.remove(&id) else { return };
+        if !rpc.asked.is_empty() {
+            rpc.withdraw(id, &mut self.requests);
+        }
         self.timers.remove(&(rpc.timer, id));
         if let Some(Sent::Local(session)) = rpc.sent
             && self.local.remove(&session).is_some()
@@ -283,6 +305,9 @@ impl Rpcs {
                 rpc.is_in_doubt |= matches!(it, Outcome::Unknown(_));
                 rpc.sent = Some(Sent::To(rpc.asked[0].clone()));
                 return;
+            }
+            (Some(Outcome::Unknown(NoAnswer::Superseded)), _) if rpc.is_withdrawn => {
+                return self.repeat_later(now, id, false);
             }
             (Some(outcome), _) => outcome,
         };
@@ -398,7 +423,16 @@ impl Rpcs {
             let Some(rpc) = self.by_id.get_mut(&id) else { continue };
             let is_visit = as_visit(&rpc.op.op).is_some();
             let timeout = REQUEST_TIMEOUT + if is_visit { MAX_VISIT } else { Duration::ZERO };
-            let timer = if rpc.group == me && is_visit {
+            let timer = if rpc.is_withdrawn {
+                let Some(address) = rpc.asked.first() else {
+                    let why =
+                        if rpc.is_in_doubt { NoAnswer::NoMajority } else { NoAnswer::Superseded };
+                    self.finish(id, Outcome::Unknown(why));
+                    continue;
+                };
+                rpc.sent = Some(Sent::To(address.clone()));
+                cx.now + timeout
+            } else if rpc.group == me && is_visit {
                 visits.add(Visitor::Own(id), rpc.op.op.clone());
                 cx.now + timeout
             } else if rpc.group == me {
