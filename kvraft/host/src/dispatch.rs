@@ -37,7 +37,13 @@ pub trait Dispatch<S: Service>: Metrics<S> {
         server.close(session)
     }
 
-    /// See [`runtime::internal::Stalls::expire_writes`].
+    /// Keeps the write of a session from being started, wherever it waits. If that succeeds, the
+    /// write ends as [superseded](kvraft_rsm::NoAnswer::Superseded).
+    fn withdraw(&mut self, server: &mut Server<S>, session: usize) {
+        server.withdraw(session);
+    }
+
+    /// Keeps the writes under way from being sent again. A freeze has outlasted their deadline.
     fn expire_writes(&mut self, _server: &mut Server<S>, _now: Instant) {}
 
     /// Does all that is possible now.

@@ -1,5 +1,7 @@
 //! Connects the clients of a server with its gateway, whatever protocol they speak.
 
+mod connections;
+mod departures;
 mod extension;
 mod meanwhile;
 
@@ -14,13 +16,10 @@ use crate::members::KnownMembers;
 use crate::protocol::{CallError, Protocol, Server};
 use crate::transfer::LeadershipTransfer;
 use crate::warnings::Warnings;
-use kvraft_resp::ErrorReply;
-use kvraft_rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
+use departures::{Departures, Watch};
+use kvraft_rsm::{Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
-use raft::Consensus;
-use runtime::internal::{Admission, Extension};
-use runtime::{Frontend, Output, Phase, Status};
-use std::net::SocketAddr;
+use runtime::Status;
 
 /// All clients of a server. `C` is the [`Protocol`] that they speak.
 pub struct GatewayFrontend<C, D = Direct> {
@@ -36,12 +35,14 @@ pub struct GatewayFrontend<C, D = Direct> {
     with_output: Vec<usize>,
     /// Sessions whose clients have left.
     left: Vec<usize>,
+    departures: Departures,
+    next_roll_call: Option<Instant>,
     in_progress: usize,
     figures: Figures,
     /// The questions of monitoring, which need reads.
     health: Questions,
-    /// The encoded calls of the gateway since [`take_calls`](Frontend::take_calls) was last called.
-    /// `None` if the server isn't recorded.
+    /// The encoded calls of the gateway since [`take_calls`](runtime::Frontend::take_calls) was
+    /// last called. `None` if the server isn't recorded.
     calls: Option<Vec<u8>>,
     pub(super) warnings: Warnings,
     members: KnownMembers,
@@ -60,6 +61,30 @@ struct Client<C> {
     session: Option<usize>,
     /// When the operation under way began.
     started: Option<Instant>,
+    /// The input between the operation before that one and its start, and the input since.
+    operation_bytes: usize,
+    new_bytes: usize,
+    /// `None` unless the client may have left.
+    watch: Option<Box<Watch>>,
+}
+
+impl<C> Client<C> {
+    fn new(connection: C) -> Self {
+        Self {
+            connection,
+            session: None,
+            started: None,
+            operation_bytes: 0,
+            new_bytes: 0,
+            watch: None,
+        }
+    }
+
+    /// Returns whether its next command must not start.
+    #[inline]
+    fn is_held(&self) -> bool {
+        self.watch.as_ref().is_some_and(|it| it.holds())
+    }
 }
 
 impl<C> GatewayFrontend<C> {
@@ -96,6 +121,8 @@ impl<C, D> GatewayFrontend<C, D> {
             touched: Vec::new(),
             with_output: Vec::new(),
             left: Vec::new(),
+            departures: Departures::default(),
+            next_roll_call: None,
             in_progress: 0,
             figures,
             health,
@@ -130,14 +157,19 @@ impl<C, D> GatewayFrontend<C, D> {
             self.in_progress -= 1;
             let is_answer = outcome.is_ok();
             let (requests, started) = if let Some(client) = self.by_session[session] {
-                let Some(Client { connection, started, .. }) = &mut self.clients[client] else {
+                let Some(Client { connection, started, watch, .. }) = &mut self.clients[client]
+                else {
                     continue;
                 };
                 self.touched.push(client);
                 let result = outcome.map(|outcome| match outcome {
                     Outcome::Done(reply) | Outcome::Refused(reply) => reply,
                 });
-                (connection.finish(result), started.take().expect("an operation is under way"))
+                let requests = match watch {
+                    Some(watch) => watch.finish(connection, result, now),
+                    None => connection.finish(result),
+                };
+                (requests, started.take().expect("an operation is under way"))
             } else {
                 self.left.push(session);
                 if self.health.on_result(session, is_answer, server, &self.dispatch) {
@@ -179,9 +211,11 @@ impl<C, D> GatewayFrontend<C, D> {
         C: Protocol<S>,
         D: Dispatch<S>,
     {
-        let Some(Client { connection, session, started }) = &mut self.clients[client] else {
-            return;
-        };
+        let Some(state) = &mut self.clients[client] else { return };
+        if state.is_held() {
+            return self.with_output.push(client);
+        }
+        let Client { connection, session, started, .. } = state;
         if self.health.is_removed {
             // Most client libraries try another server only when their connection breaks.
             if session.is_none() && connection.output().is_empty() {
@@ -223,6 +257,7 @@ impl<C, D> GatewayFrontend<C, D> {
             use_session(&mut self.by_session, session, Some(client));
             self.in_progress += 1;
             *started = Some(cx.now);
+            state.operation_bytes = std::mem::take(&mut state.new_bytes);
             self.dispatch.start(server, cx, session, command, connection.once());
         }
         if !connection.output().is_empty() || connection.is_closing() || connection.is_yielding() {
@@ -273,6 +308,9 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         for session in std::mem::take(&mut self.left) {
             self.in_progress -= usize::from(self.dispatch.close(server, session));
         }
+        if self.departures.next_look.is_some_and(|at| at <= cx.now) {
+            self.look_for_departures(server, cx.now);
+        }
         let has_others = status.connected_servers > 0;
         self.disk.advance(server, cx, self.figures.election_timeout, has_others);
         self.figures.has_hanging_disk = self.disk.is_hanging();
@@ -288,6 +326,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
                 self.start(client, server, cx, status);
             }
         }
+        self.next_roll_call = server.maybe_call_roll(cx);
         let is_full = || extension::is_full(&self.clients, self.figures.occupancy);
         if let Some(read) = self.health.next_read_unless(server, cx.now, is_full) {
             // The read is for this server's own group. The dispatch knows of the others.
@@ -332,163 +371,4 @@ fn can_send<S: Service>(
     let can_number = has_session || S::is_read(op);
     dispatch.is_ready(server)
         && (server.server().has_state() || can_number && server.leader().is_some())
-}
-
-impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for GatewayFrontend<C, D> {
-    fn open(&mut self, client: usize) {
-        if client >= self.clients.len() {
-            self.clients.resize_with(client + 1, || None);
-        }
-        let mut connection = (self.connect)();
-        (C::HOOKS.set_number)(&mut connection, client);
-        self.clients[client] = Some(Client { connection, session: None, started: None });
-    }
-
-    fn open_from(&mut self, client: usize, address: SocketAddr) {
-        self.open(client);
-        if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.set_address(address);
-        }
-    }
-
-    fn receive(&mut self, client: usize, bytes: &[u8]) {
-        if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.receive(bytes);
-            self.figures.input_bytes += bytes.len() as u64;
-            self.touched.push(client);
-        } else if let Some(links) = self.dispatch.links_mut() {
-            links.receive(client, bytes);
-        }
-    }
-
-    fn end_input(&mut self, client: usize) {
-        if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.end_input();
-        }
-    }
-
-    fn wants_input(&self, client: usize) -> bool {
-        match &self.clients[client] {
-            Some(Client { connection, .. }) => connection.wants_input(),
-            None => self.dispatch.links().is_some_and(|links| links.wants_input(client)),
-        }
-    }
-
-    fn is_stranger(&self, client: usize) -> bool {
-        self.clients[client].as_ref().is_some_and(|client| client.connection.is_stranger())
-    }
-
-    fn is_answered(&self, client: usize) -> bool {
-        let client = self.clients[client].as_ref();
-        client.is_none_or(|client| client.started.is_none() && !client.connection.owes_answer())
-    }
-
-    fn close(&mut self, client: usize) {
-        if let Some(links) = self.dispatch.links_mut() {
-            links.remove_link(client);
-        }
-        let client = self.clients[client].take();
-        if client
-            .as_ref()
-            .is_some_and(|it| (C::HOOKS.admission)(&it.connection) == Admission::Surplus)
-        {
-            self.figures.refused_clients += 1;
-        }
-        self.left.extend(client.and_then(|client| client.session));
-    }
-
-    fn advance(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>, status: &Status) {
-        self.advance_with(server, cx, status, &mut |_, _| {
-            unreachable!("the program calls nothing")
-        });
-    }
-
-    fn next_wakeup(&self) -> Option<Instant> {
-        // A server that is alone and idle has no other reason to wake up.
-        let figures = self.figures.has_readers().then_some(self.figures.publish_at);
-        self.dispatch
-            .next_wakeup()
-            .into_iter()
-            .chain(figures)
-            .chain(self.transfer.next_wakeup())
-            .chain(self.disk.next_wakeup(self.figures.election_timeout))
-            .min()
-    }
-
-    fn take_calls(&mut self, calls: &mut Vec<u8>) {
-        if let Some(own) = &mut self.calls {
-            calls.append(own);
-        }
-    }
-
-    fn memory(&self, server: &Server<S>) -> Option<Vec<u8>> {
-        server.memory()
-    }
-
-    fn forgetful(&self, server: &Server<S>) -> Option<u16> {
-        let raft = Consensus::view(server.server().raft())?;
-        raft.forgetful().map(|server| server.index() as u16)
-    }
-
-    fn next_output(&mut self) -> Option<Output<'_>> {
-        while let Some(client) = self.with_output.pop() {
-            // The client may have left since.
-            if self.clients[client].is_some() {
-                let Client { connection, started, .. } = self.clients[client].as_mut()?;
-                // The operation under way is answered first.
-                let close =
-                    started.is_none() && (connection.is_closing() || self.health.is_removed);
-                let has_more = started.is_none() && !connection.wants_input();
-                let bytes = connection.output();
-                self.figures.output_bytes += bytes.len() as u64;
-                return Some(Output { client, bytes, close, has_more });
-            }
-        }
-        self.dispatch.next_output()
-    }
-
-    fn on_phase(&mut self, phase: Phase) {
-        if matches!(phase, Phase::Removed | Phase::Stopping) {
-            self.dispatch.stop();
-        }
-        match phase {
-            Phase::Booted(cluster) => self.figures.cluster = cluster,
-            Phase::Removed => {
-                self.health.is_removed = true;
-                self.figures.is_removed = true;
-                self.with_output.extend(0..self.clients.len());
-            }
-            Phase::Stopping => self.transfer.begin(),
-            _ => {}
-        }
-    }
-
-    fn steps_during_sync(&self) -> bool {
-        true
-    }
-
-    fn extension(&mut self) -> Option<&mut dyn Extension<Server<S>>> {
-        Some(self)
-    }
-
-    fn too_many_clients(&self) -> &'static [u8] {
-        ErrorReply::TooManyClients.encoded()
-    }
-
-    fn is_idle(&self) -> bool {
-        self.in_progress == usize::from(self.health.is_reading())
-            && self.dispatch.is_idle()
-            && self.transfer.next_wakeup().is_none()
-    }
-
-    fn give_up(&mut self) {
-        for (number, client) in self.clients.iter_mut().enumerate() {
-            if let Some(Client { connection, started, .. }) = client
-                && started.take().is_some()
-            {
-                connection.finish(Err(NoAnswer::NoMajority));
-                self.with_output.push(number);
-            }
-        }
-    }
 }

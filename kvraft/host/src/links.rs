@@ -1,5 +1,6 @@
 //! Incoming connections from other clusters.
 
+use labrpc::Instant;
 use runtime::internal::Reserve;
 
 /// Connections from other clusters, which a dispatch takes over from their protocol.
@@ -15,6 +16,9 @@ pub trait Links {
 
     /// Returns whether to read more from a link now.
     fn wants_input(&self, client: usize) -> bool;
+
+    /// Starts no request before this time, because its withdrawal may follow in the unread input.
+    fn hold_until(&mut self, time: Instant);
 
     /// Forgets a connection that has ended, if it is a link.
     fn remove_link(&mut self, client: usize);

@@ -35,6 +35,10 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
+/// After reads that take this long, writes wait for the next execution. The server must first see
+/// whether their clients have given up.
+const SLOW_READS: Duration = Duration::from_millis(25);
+
 /// Does the work of the leader's path between the steps of a server.
 ///
 /// A command can take far longer than a step may, and reads clocks. So the server only keeps the
@@ -52,6 +56,8 @@ pub struct Driver {
     results: Option<ExecutionResults<Command, Response>>,
     /// Whether the server has calls that are ready to run.
     has_execution: bool,
+    /// Whether [slow reads](SLOW_READS) have kept writes waiting, so that these go first.
+    owes_writes: bool,
     /// The last applied entry.
     applied: Index,
     /// The last entry whose replies the runtime has taken.
@@ -87,6 +93,7 @@ impl Driver {
             sentinel_port: None,
             results: None,
             has_execution: false,
+            owes_writes: false,
             applied: Index::BEFORE_FIRST,
             answered: Index::BEFORE_FIRST,
             finished: VecDeque::new(),
@@ -189,8 +196,15 @@ impl Driver {
         let interpreter = &mut self.engine.interpreter.borrow_mut();
 
         self.toggle_watchdog();
-        let mut reads = executor::run_reads(store_of(server), execution, &host, interpreter);
-        let writes = executor::run_writes(store_of(server), execution, &host, interpreter);
+        let (mut reads, mut writes) = (Vec::new(), Vec::new());
+        let has_both = !execution.reads.is_empty() && !execution.writes.is_empty();
+        if !has_both || !self.owes_writes {
+            reads = executor::run_reads(store_of(server), execution, &host, interpreter);
+        }
+        self.owes_writes = has_both && !reads.is_empty() && host.clock() >= began + SLOW_READS;
+        if !self.owes_writes {
+            writes = executor::run_writes(store_of(server), execution, &host, interpreter);
+        }
         self.toggle_watchdog();
 
         let applied = server.server().applied();
@@ -319,6 +333,11 @@ impl Driver {
     #[inline]
     pub fn next_repeat(&mut self) -> Option<(usize, Command)> {
         self.polls.next_repeat()
+    }
+
+    /// Notes that the command of a session must not be sent again.
+    pub fn on_withdrawn(&mut self, session: usize) {
+        self.polls.on_withdrawn(session);
     }
 
     /// Notes that the client of a session has left.

@@ -13,7 +13,7 @@
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |
 //! | a [`ChangeRequest`] among a gateway's recorded calls | the variant after those of `GatewayCall` |
-//! | [`ExecutionResults`], `Gateway::shorten_log`, `step_down`, `share_capacity` and `expire_writes` among them | the five variants after that |
+//! | [`ExecutionResults`], `Gateway::shorten_log`, `step_down`, `share_capacity`, `expire_writes` and a `StallCall` among them | the six variants after that |
 //! | a part or a state with collections; the rest of a server's memory | [`NO_NUMBER`] comes first |
 //! | [`SessionId::OWN`] | client 0, since `u64::MAX` |
 //! | `NoAnswer::UNDECODABLE` | `Superseded`, which the latest operation of a session never is |
@@ -46,6 +46,7 @@ pub(crate) const SHORTEN_CALL: u8 = 8;
 pub(crate) const STEP_DOWN_CALL: u8 = 9;
 pub(crate) const CAPACITY_CALL: u8 = 10;
 pub(crate) const EXPIRE_CALL: u8 = 11;
+pub(crate) const STALL_CALL: u8 = 12;
 
 pub(crate) use labgob::internal::NO_NUMBER;
 
@@ -79,6 +80,8 @@ impl Envelope {
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.kind, self.open::<u64>(), self.open::<CatchUpNotice>()) {
             (Self::BUSY, ..) => f.write_str("Busy"),
+            (Self::ROLL_CALL, ..) => f.write_str("RollCall"),
+            (Self::WANTED, ..) => f.write_str("Wanted"),
             (Self::CAPACITY, Ok(bytes), _) => write!(f, "Capacity({bytes})"),
             (Self::CATCH_UP, _, Ok(notice)) => write!(f, "{notice:?}"),
             (Self::REPORT, ..) => write!(f, "ProgramReport({:?})", self.body),
@@ -126,8 +129,10 @@ impl PartMessage {
     /// hand over. A report waits, so that no such server is chosen to lead.
     pub(crate) fn may_leave(&self) -> bool {
         match self {
-            Self::Part { set: NOTICES, .. }
-            | Self::Part { set: ENVELOPES, number: Envelope::BUSY, .. } => true,
+            Self::Part { set: NOTICES, .. } => true,
+            Self::Part { set: ENVELOPES, number, .. } => {
+                matches!(*number, Envelope::BUSY | Envelope::ROLL_CALL | Envelope::WANTED)
+            }
             _ => self
                 .control()
                 .is_some_and(|it| !matches!(it, Control::Report(_) | Control::Offer(..))),

@@ -78,6 +78,17 @@ impl Envelope {
     /// A command and a response that never leave their server: see the store's `group/pin.rs`.
     pub const PIN: u32 = 9;
 
+    /// A message in which a leader asks a gateway which requests it still wants: see
+    /// `server/roll_call.rs`. It needs no level.
+    pub const ROLL_CALL: u32 = 10;
+
+    /// The message that answers it.
+    pub const WANTED: u32 = 11;
+
+    /// A command that withdraws an earlier request of a link between groups, and never reaches a
+    /// leader. It needs no level.
+    pub const WITHDRAWAL: u32 = 12;
+
     /// Encodes a body.
     pub fn new(kind: u32, body: &impl Serialize) -> Self {
         Self { kind, body: labgob::encode(body).into() }

@@ -3,6 +3,7 @@
 mod internal;
 mod pending;
 mod recording;
+mod stalls;
 
 pub use recording::GatewayCall;
 
@@ -24,9 +25,6 @@ use std::time::Duration;
 /// The pause before a request is sent again because the server wasn't the leader, or because the
 /// connection broke.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-
-/// A server has *stalled* if its next step is overdue by this time, as after a long step.
-const STALL: Duration = Duration::from_secs(1);
 
 /// How many outcomes of membership changes a gateway remembers.
 const MAX_CHANGE_OUTCOMES: usize = 64;
@@ -261,6 +259,13 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         if pending.is_sent() {
             return;
         }
+        if pending.is_withdrawn {
+            // Otherwise a copy may have started, and its client may still read the answer.
+            if pending.is_void() {
+                self.finish(session, Err(NoAnswer::Superseded));
+            }
+            return;
+        }
         if pending.is_expired {
             return self.finish(session, Err(NoAnswer::NoMajority));
         }
@@ -392,21 +397,6 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         }
     }
 
-    /// Tells the server if it has stalled. `has_worked` says that the driver has run an execution.
-    #[inline]
-    fn before_step(&mut self, now: Instant, has_worked: bool) {
-        self.server.forget_past_work(now);
-        if let Some(last) = self.stepped_at.replace(now)
-            && now >= last + STALL
-        {
-            // A server that is alone and idle has no reason to take steps.
-            if has_worked || self.next_wakeup().is_some_and(|at| at.max(last) + STALL <= now) {
-                self.server.on_stall(last, now);
-            }
-        }
-        self.server.forget_answered(now);
-    }
-
     /// Sends all requests again if the leader has changed.
     fn after_step(&mut self, cx: &mut Cx<'_, S, R>) {
         if !self.is_busy(cx.now) {
@@ -437,6 +427,7 @@ impl<S: Service, R: Consensus> Process for Gateway<S, R> {
         self.before_step(cx.now, false);
         match message {
             Message::Client(ClientMessage::Reply(reply)) => self.on_reply(cx, from, reply),
+            Message::Part(part) if self.answer_roll_call(cx, from, &part) => {}
             message => {
                 if let Message::Part(part) = &message
                     && let Some(control) = part.control()

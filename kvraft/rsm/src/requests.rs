@@ -9,7 +9,7 @@ use super::{ClientId, Request, Seq, Service};
 use labrpc::{Instant, NodeId};
 use raft::Index;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 use std::time::Duration;
 
@@ -114,7 +114,7 @@ pub enum Arrival<T> {
 ///    applied yet.
 /// 2. A kept request is in exactly one state, however often it arrives. It leaves only through a
 ///    method of this type, which hands it on unless it has waited for [`MAX_WAIT`].
-/// 3. Requests are held only behind a barrier or a full window.
+/// 3. Requests are held only behind a barrier or a full window, or for a roll call.
 /// 4. Confirmed reads are in the order of their indexes.
 ///
 /// Recordings contain the first two fields without their names, and begin only while no request is
@@ -279,6 +279,29 @@ impl<S: Service> Requests<S> {
         let all = writes.into_iter().chain(held).chain(reads).chain(turns.into_requests());
         let all = all.map(|it| it.with_op(()).0).chain(proposal.map(|it| it.kept));
         all.map(move |it| Kept { copies: copies[&it.id()], ..it })
+    }
+
+    /// Returns the senders of the requests that are held, or wait for an execution.
+    pub fn gateways(&self) -> BTreeSet<NodeId> {
+        let reads = self.reads.iter().map(|(_, read)| read);
+        self.held.iter().chain(&self.writes).chain(reads).map(|it| it.node).collect()
+    }
+
+    /// Removes and returns such requests of one gateway, except those that it still wants.
+    pub fn take_unwanted(&mut self, from: NodeId, wanted: &BTreeSet<RequestId>) -> Vec<Kept<()>> {
+        let mut unwanted = Vec::new();
+        let mut stays = |kept: &Kept<S::Op>| {
+            let (client, seq) = kept.id();
+            let stays = kept.node != from || wanted.contains(&kept.id());
+            if !stays {
+                unwanted.push(Kept::new(from, Request { client, seq, op: () }, kept.since));
+            }
+            stays
+        };
+        self.held.retain(&mut stays);
+        self.writes.retain(&mut stays);
+        self.reads.retain(|(_, read)| stays(read));
+        unwanted.into_iter().map(|kept| self.leave(kept)).collect()
     }
 
     // ---- at a turn ---------------------------------------------------------------------------

@@ -24,6 +24,7 @@ mod parts;
 mod proposals;
 mod reads;
 mod requests;
+mod roll_call;
 mod room;
 mod status;
 mod ticks;
@@ -31,6 +32,7 @@ mod ticks;
 pub(crate) use members::Control;
 pub use parts::{CatchUp, CatchUpStage, Manifest, PartMessage, level_of_state};
 pub(super) use parts::{CatchUpNotice, Joiner, Pieces};
+pub(crate) use roll_call::Wanted;
 
 use super::checks::TrialLoad;
 use super::envelope::Envelope;
@@ -47,6 +49,7 @@ use labrpc::{Context, Instant, Kind, NodeId, Persister, Process, Wire, times};
 use memory::Skipped;
 use parts::Parts;
 use raft::{Consensus, Index, LogId, Term};
+use roll_call::RollCall;
 use room::Room;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -143,11 +146,13 @@ pub struct Server<S: Service, R: Consensus> {
     executions: Executions,
     #[serde(skip)]
     unapplied: Unapplied,
-    // Recordings begin only while the next two fields are empty.
+    // Recordings begin only while the next three fields are empty.
     #[serde(skip)]
     entries: EntryReader,
     #[serde(skip)]
     busy: Busy,
+    #[serde(skip)]
+    roll_call: RollCall,
     /// Why the server has [stopped](Server::stop), if it has.
     #[serde(skip)]
     stop_reason: Option<String>,
@@ -192,6 +197,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             executions: Executions::default(),
             entries: EntryReader::default(),
             busy: Busy::default(),
+            roll_call: RollCall::default(),
             unapplied: Unapplied::default(),
             stop_reason: None,
             host: Host::Clerks,
@@ -300,6 +306,9 @@ impl<S: Service, R: Consensus> Process for Server<S, R> {
                 }
                 PeerMessage::Envelope(envelope) if envelope.kind == Envelope::CAPACITY => {
                     self.on_capacity(from, &envelope, cx.now);
+                }
+                PeerMessage::Envelope(envelope) if envelope.kind == Envelope::WANTED => {
+                    self.on_wanted(cx, from, &envelope);
                 }
                 PeerMessage::Envelope(Envelope { kind: Envelope::BUSY, .. }) => {
                     self.on_busy(cx.now);

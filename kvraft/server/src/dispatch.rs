@@ -64,6 +64,11 @@ impl Dispatch<Store> for StoreDispatch {
         self.groups.member.close(server, session)
     }
 
+    fn withdraw(&mut self, server: &mut Server, session: usize) {
+        self.driver.on_withdrawn(session);
+        self.groups.member.withdraw(server, session);
+    }
+
     fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
         // The results of an execution are valid only until the server takes another step.
         self.driver.finish_execution(server, cx);

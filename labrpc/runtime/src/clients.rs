@@ -1,17 +1,17 @@
 //! The clients of a node, whatever protocol they speak.
 
 mod extension;
-mod freezes;
 mod frontend;
 mod meanwhile;
 mod places;
+mod stalls;
 
 pub use extension::{AdmissionControl, Extension, Membership, Reserve, Stalls, Work};
-pub use freezes::{Freeze, FreezeRule, FrozenConnection};
 pub use frontend::{Frontend, Output, Phase};
 pub(crate) use meanwhile::Ports;
 pub use meanwhile::{BusyFrontend, Meanwhile};
 pub use places::{Admission, Occupancy};
+pub use stalls::{FULL_BUFFER, FreezeRule, Hangup, MIN_STALL, Stall};
 
 use crate::logging::warn;
 use crate::stream::Stream;

@@ -4,8 +4,9 @@ mod busy;
 mod clients;
 mod servers;
 pub(crate) mod side_port;
+mod stalls;
 mod syncs;
-mod thaw;
+mod tokens;
 
 pub use busy::send_keepalives;
 pub use clients::{allow_plain_clients, name_unsent_limit};
@@ -16,7 +17,7 @@ use crate::error::Error;
 use crate::incoming::{self, Incoming};
 use crate::journal::Journal;
 use crate::keepalive::KeepaliveOptions;
-use crate::links::{self, Links};
+use crate::links::Links;
 use crate::listener::{self, Listeners};
 use crate::logging::info;
 use crate::options::{Options, Status};
@@ -28,7 +29,7 @@ use getrandom::u64 as random_seed;
 use labrpc::recording::Input;
 use labrpc::{Context, Instant, Persister, Process, Rng, Wire};
 use mio::event::Event;
-use mio::{Events, Poll, Token};
+use mio::{Events, Poll};
 use servers::RecentWarnings;
 use slab::Slab;
 use std::collections::VecDeque;
@@ -38,6 +39,7 @@ use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 use syncs::Syncs;
+use tokens::{CLIENTS, SERVERS, Source, WAKER, token};
 
 /// If the timer is due again and again, the node calls it for this long, and then reads messages.
 const TIMER_LIMIT: Duration = Duration::from_millis(2);
@@ -47,13 +49,6 @@ const STOP_LIMIT: Duration = Duration::from_secs(4);
 
 /// How many events a turn of the loop takes.
 const MAX_EVENTS: usize = 1024;
-
-const WAKER: Token = Token(0);
-const SERVERS: Token = Token(1);
-const CLIENTS: Token = Token(2);
-/// From here on, tokens alternate between three kinds of connections: to servers, from servers, and
-/// from clients.
-const CONNECTIONS: usize = 3;
 
 /// How a node is used.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -276,6 +271,7 @@ where
         }
         loop {
             let now = self.state.clock.now();
+            self.maybe_recover(now)?;
             if self.stopper.is_stopping() {
                 if stop_at.is_none() {
                     self.frontend.on_phase(Phase::Stopping);
@@ -300,6 +296,7 @@ where
             }
             self.peers.connect(now, self.poll.registry(), |number| token(0, number));
             let timeout = self.timeout(stop_at);
+            self.busy.begin_wait();
             if !self.wait(&mut events, timeout)? {
                 continue;
             }
@@ -308,10 +305,11 @@ where
             for event in &events {
                 self.on_event(event);
             }
-            self.maybe_thaw(now)?;
+            self.maybe_recover(now)?;
             if !self.poll_sync()? {
                 return Ok(());
             }
+            self.maybe_recover(self.state.stepped_at)?;
             self.take_steps(now)?;
             self.settle_introductions()?;
             let roster = self.new_roster();
@@ -355,39 +353,35 @@ where
     }
 
     fn on_event(&mut self, event: &Event) {
-        match event.token() {
-            WAKER => {}
-            SERVERS => self.accept_servers(),
-            CLIENTS => self.accept_clients(),
-            Token(crate::side_port::FIRST_TOKEN..) => {
+        match Source::of(event.token()) {
+            Source::Waker => {}
+            Source::PortForServers => self.accept_servers(),
+            Source::PortForClients => self.accept_clients(),
+            Source::SidePort => {
                 let _ = self.side_events.as_ref().map(|it| it.send(event.clone()));
             }
             // The frontend may have dropped its links.
-            Token(links::FIRST_TOKEN..crate::side_port::FIRST_TOKEN) => {
+            Source::Link => {
                 let _ = self.link_events.as_ref().map(|it| it.send(event.clone()));
             }
-            Token(token) => {
-                let number = (token - CONNECTIONS) / 3;
-                match (token - CONNECTIONS) % 3 {
-                    0 => {
-                        let now = self.state.clock.now();
-                        let has_broken =
-                            self.peers.on_outgoing_event(number, event, now, &self.cluster);
-                        if has_broken
-                            || self.purpose == Purpose::Calls && self.peers.take_gap(number)
-                        {
-                            self.on_lost(number);
-                        }
+            Source::ToServer(number) => {
+                let now = self.state.clock.now();
+                if self.peers.on_outgoing_event(number, event, now, &self.cluster) {
+                    self.on_lost(number);
+                } else if self.peers.take_gap(number) {
+                    match self.purpose {
+                        Purpose::Calls => self.on_lost(number),
+                        Purpose::Clients => self.on_reconnected(number),
                     }
-                    1 => {
-                        if let Some(incoming) = self.incoming.get_mut(number) {
-                            incoming.stream.on_event(event);
-                            self.unread_servers.push(number);
-                        }
-                    }
-                    _ => self.clients.on_event(number, event),
                 }
             }
+            Source::FromServer(number) => {
+                if let Some(incoming) = self.incoming.get_mut(number) {
+                    incoming.stream.on_event(event);
+                    self.unread_servers.push(number);
+                }
+            }
+            Source::Client(number) => self.on_client_event(number, event),
         }
     }
 
@@ -400,7 +394,7 @@ where
         for number in std::mem::take(&mut self.unread_servers) {
             self.read_server(number)?;
             now = self.state.clock.now();
-            self.maybe_thaw(now)?;
+            self.maybe_recover(now)?;
         }
         self.refuse_old_copy();
         // The other servers can work while this one reads its clients and runs their commands.
@@ -412,18 +406,21 @@ where
             let has_input = self.clients.has_unread();
             self.clients.read(&mut self.frontend, &mut self.buffer, now);
             if has_input {
-                self.maybe_thaw(self.state.clock.now())?;
+                self.maybe_recover(self.state.clock.now())?;
             }
         }
-        let Some(process) = &mut self.process else {
+        if self.process.is_none() {
             self.wakeup_before_boot = self.frontend.before_boot(self.state.clock.now());
             return Ok(());
-        };
+        }
         self.wakeup_before_boot = None;
-        let (state, peers) = (&mut self.state, &mut self.peers);
+        self.advance()
+    }
+
+    /// Lets the frontend and the process take steps until neither has anything to do.
+    fn advance(&mut self) -> Result<(), Error> {
         let (mut timer_limit, mut has_worked) = (None, false);
-        loop {
-            let (frontend, status) = (&mut self.frontend, &self.status);
+        while let Self { process: Some(process), frontend, state, peers, status, .. } = self {
             state.step(peers, process, None, |it, cx| frontend.advance(it, cx, status));
             state.record_calls(frontend);
             if state.loopback.is_empty() {
@@ -442,14 +439,15 @@ where
                     && extension.work(process, Work { now, disk: &state.journal }, &mut ports)
                 {
                     has_worked = true;
+                    self.maybe_recover(self.state.clock.now())?;
                     continue;
                 }
                 let is_due = process.next_wakeup().is_some_and(|at| at <= now);
                 if !is_due || now >= *timer_limit.get_or_insert(now + TIMER_LIMIT) {
-                    return Ok(());
+                    break;
                 }
                 if self.busy.puts_off_timer(now) {
-                    return Ok(());
+                    break;
                 }
                 state.step(peers, process, Some(Input::Wakeup), P::on_wakeup);
             }
@@ -457,7 +455,9 @@ where
                 let input = Some(Input::OwnMessage);
                 state.step(peers, process, input, |it, cx| it.on_message(cx, cx.me, message));
             }
+            self.maybe_recover(self.state.stepped_at)?;
         }
+        Ok(())
     }
 
     /// Starts the process, if the cluster is complete.
@@ -483,10 +483,6 @@ where
 /// Returns whether the data directory of a node has neither entries nor a snapshot.
 pub fn has_no_data(node: &Node) -> bool {
     is_empty(&node.journal)
-}
-
-fn token(kind: usize, number: usize) -> Token {
-    Token(CONNECTIONS + 3 * number + kind)
 }
 
 fn is_empty(journal: &Journal) -> bool {

@@ -52,6 +52,8 @@ pub struct StepState<M> {
     pub codec: Codec<M>,
     /// How long the longest step has taken.
     pub longest: Duration,
+    /// When the latest step has ended.
+    pub stepped_at: Instant,
 }
 
 impl<M: Wire> StepState<M> {
@@ -70,6 +72,7 @@ impl<M: Wire> StepState<M> {
             notes: Notes::off(),
             codec: Codec::of(),
             longest: Duration::ZERO,
+            stepped_at: Instant::ZERO,
         }
     }
 
@@ -114,7 +117,8 @@ impl<M: Wire> StepState<M> {
         } else {
             f(&mut Context::new(*me, now, rng, journal, outbox, notes))
         };
-        self.longest = self.longest.max(self.clock.now().since(now));
+        self.stepped_at = self.clock.now();
+        self.longest = self.longest.max(self.stepped_at.since(now));
         result
     }
 

@@ -47,9 +47,6 @@ pub(crate) struct Stream {
     output: Queue,
     /// What [`look_ahead`](Self::look_ahead) has taken from the socket.
     ahead: Option<io::Result<Vec<u8>>>,
-    /// Whether the other side has waited for the answers to input that was looked at ahead. If it
-    /// then closes its direction, it has given up, unlike `nc`, which sends everything at once.
-    pub has_waited: bool,
     /// Whether a read may return something. The operating system reports only changes. With TLS,
     /// this stays true until both the socket and `tls` are empty.
     pub readable: bool,
@@ -67,7 +64,6 @@ impl Stream {
             is_tls_optional: false,
             output: Queue::default(),
             ahead: None,
-            has_waited: false,
             readable: false,
             writable: false,
             half_closed: false,
@@ -94,11 +90,6 @@ impl Stream {
         self.readable |= event.is_readable() || event.is_read_closed() || event.is_error();
         self.writable |= event.is_writable() || event.is_error();
         self.half_closed |= event.is_read_closed() || event.is_error();
-    }
-
-    /// Returns whether the other side has closed its direction, even if input is left to read.
-    pub fn is_half_closed(&self) -> bool {
-        self.half_closed
     }
 
     pub fn is_handshaking(&self) -> bool {
@@ -145,9 +136,6 @@ impl Stream {
             self.readable = true;
             while input.len() < MAX_AHEAD {
                 match self.read(&mut buffer[..MAX_AHEAD - input.len()])? {
-                    Some(0) if self.has_waited && !input.is_empty() => {
-                        return Err(io::ErrorKind::ConnectionAborted.into());
-                    }
                     Some(length @ 1..) => input.extend_from_slice(&buffer[..length]),
                     _ => break,
                 }
@@ -160,7 +148,6 @@ impl Stream {
 
     #[cold]
     fn read_ahead(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
-        self.has_waited = false;
         let mut input = self.ahead.take().transpose()?.unwrap_or_default();
         if input.is_empty() {
             return self.read(buffer);

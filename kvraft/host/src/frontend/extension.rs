@@ -7,8 +7,8 @@ use crate::protocol::{Protocol, Server, ServerMessage};
 use kvraft_rsm::Service;
 use labrpc::{Instant, NodeId};
 use runtime::internal::{
-    Admission, AdmissionControl, Extension, Meanwhile, Membership, Occupancy, Reserve, Roster,
-    Stalls,
+    Admission, AdmissionControl, Extension, Hangup, Meanwhile, Membership, Occupancy, Reserve,
+    Roster, Stall, Stalls,
 };
 use std::net::SocketAddr;
 
@@ -88,10 +88,19 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Stalls<Server<S>> for GatewayFr
         self.disk.on_sync(began);
     }
 
-    fn expire_writes(&mut self, server: &mut Server<S>, now: Instant) {
+    fn on_hangup(&mut self, client: usize, hangup: Hangup) {
+        self.note_hangup(client, hangup);
+    }
+
+    fn on_stall(&mut self, server: &mut Server<S>, now: Instant, stall: &Stall) {
         self.take_calls_of(server);
-        server.expire_writes();
-        self.dispatch.expire_writes(server, now);
+        self.recover(server, now, stall);
+    }
+
+    fn on_reconnected(&mut self, server: &mut Server<S>, now: Instant, peer: NodeId) {
+        self.take_calls_of(server);
+        server.on_reconnected(now, peer);
+        self.take_calls_of(server);
     }
 }
 

@@ -83,7 +83,7 @@ impl<S: Service, C: Protocol<S>> BusyFrontend for Waiting<'_, S, C> {
             (C::HOOKS.set_admission)(&mut connection, Admission::Surplus);
         }
         self.clients.resize_with(self.clients.len().max(client + 1), || None);
-        self.clients[client] = Some(Client { connection, session: None, started: None });
+        self.clients[client] = Some(Client::new(connection));
     }
 
     fn close(&mut self, client: usize) {

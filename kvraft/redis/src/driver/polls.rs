@@ -12,7 +12,7 @@
 //! leader whose version has no probes.
 
 use crate::internal_names::PROBE;
-use kvraft_rsm::{Finished, Outcome};
+use kvraft_rsm::{Finished, NoAnswer, Outcome};
 use kvraft_store::group::UNANSWERED;
 use kvraft_store::internal::calls::{Call, Mode};
 use kvraft_store::{Command, Response, Store};
@@ -45,6 +45,8 @@ enum Request {
     Write,
     /// A probe for this poll.
     Probe(Box<Command>),
+    /// A probe whose client may have given up, so that no write follows.
+    WithdrawnProbe,
 }
 
 /// What is known of the polls of one session of the gateway.
@@ -116,9 +118,12 @@ impl Polls {
                 poller.missing = poller.missing.saturating_sub(1);
             }
             (Request::Write, _) => poller.missing = poller.missing.max(EMPTY_BEFORE_PROBE),
-            (Request::Probe(_), Ok(Outcome::Done(response))) if all_replies(response, is_done) => {
+            (Request::Probe(_) | Request::WithdrawnProbe, Ok(Outcome::Done(response)))
+                if all_replies(response, is_done) =>
+            {
                 poller.pause = 1;
             }
+            (Request::WithdrawnProbe, _) => return Some((*session, Err(NoAnswer::Superseded))),
             // Groups have just split the database, so no leader would run the write.
             (Request::Probe(poll), _) if !store.is_whole(poll.split_database().0) => {
                 return Some((*session, Ok(Outcome::Refused(UNANSWERED))));
@@ -138,6 +143,14 @@ impl Polls {
     #[inline]
     pub fn next_repeat(&mut self) -> Option<(usize, Command)> {
         self.repeats.pop_front()
+    }
+
+    pub fn on_withdrawn(&mut self, session: usize) {
+        if let Some(poller) = self.pollers.get_mut(session)
+            && matches!(poller.request, Request::Probe(_))
+        {
+            poller.request = Request::WithdrawnProbe;
+        }
     }
 
     /// Notes that a client has left. The session's next client may go on with its polls.

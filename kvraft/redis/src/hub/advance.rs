@@ -40,6 +40,10 @@ impl Hub {
         self.kills.advance(cx, router, shared, &mut self.notifier);
         self.maybe_catch_up(now, applied);
         self.operations.start_new(server, cx, router, shared);
+        if !self.waiters.to_withdraw.is_empty() {
+            self.operations.withdraw_tries(server, router, &self.waiters.to_withdraw);
+            self.waiters.to_withdraw.clear();
+        }
     }
 
     fn deliver(&mut self, now: Instant, applied: Index, shared: &Shared) {

@@ -17,7 +17,7 @@ use kvraft_store::internal::calls::{Call, Mode};
 use kvraft_store::{Command, Response, Store};
 use labgob::Bytes;
 use labrpc::Instant;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
@@ -56,6 +56,9 @@ pub trait Router {
 
     /// Frees a session of the gateway.
     fn close(&mut self, server: &mut Server<Store>, session: usize);
+
+    /// Keeps the write of a session from being started, wherever it waits.
+    fn withdraw(&mut self, server: &mut Server<Store>, session: usize);
 
     /// Returns whether long work delays a database, or with `None` any group.
     fn is_delayed(&self, now: Instant, database: Option<u8>) -> bool;
@@ -265,6 +268,20 @@ impl Operations {
                 operation.send(server, cx, gateway_session);
             }
             self.under_way.insert(gateway_session, operation);
+        }
+    }
+
+    /// Keeps the tries of these waiters from being started.
+    pub fn withdraw_tries(
+        &self,
+        server: &mut Server<Store>,
+        router: &mut dyn Router,
+        waiters: &BTreeSet<WaiterId>,
+    ) {
+        for (session, operation) in &self.under_way {
+            if matches!(operation.kind(), OperationKind::Try(id) if waiters.contains(&id)) {
+                router.withdraw(server, *session);
+            }
         }
     }
 

@@ -58,6 +58,9 @@ pub struct Blocking {
 #[derive(Default)]
 pub struct Waiters {
     all: BTreeMap<WaiterId, Waiter>,
+    /// Those whose clients have just left during a try that can't be undone. Any other try must go
+    /// on until it has a result, so that its element can be put back.
+    pub to_withdraw: BTreeSet<WaiterId>,
     last_id: WaiterId,
     /// The waiters that have come since the last step.
     new: Vec<WaiterId>,
@@ -149,6 +152,9 @@ impl Waiters {
         let Some(waiter) = self.all.get_mut(&id) else { return };
         if waiter.state == State::Trying {
             waiter.client = None;
+            if !waiter.wait.can_put_back() {
+                self.to_withdraw.insert(id);
+            }
         } else {
             self.remove(id);
         }

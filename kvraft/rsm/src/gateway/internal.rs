@@ -1,5 +1,6 @@
 //! The methods of a gateway that belong to [`internal`](crate::internal).
 
+use super::stalls::StallCall;
 use super::{Cx, Gateway};
 use crate::change::{ChangeOutcome, ChangeRequest};
 use crate::encodings::{CAPACITY_CALL, EXPIRE_CALL, SHORTEN_CALL, STEP_DOWN_CALL};
@@ -10,6 +11,7 @@ use crate::server::{Control, Host};
 use crate::{OnceOp, Seq, Service, SessionId};
 use labrpc::{Instant, NodeId};
 use raft::Consensus;
+use std::time::Duration;
 
 #[doc(hidden)]
 impl<S: Service, R: Consensus> Gateway<S, R> {
@@ -97,6 +99,44 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
                 pending.is_expired =
                     self.server.host != Host::Program && !S::is_read(&pending.op.op);
             }
+        }
+    }
+
+    /// Keeps the write of a session from being started, because its client may have given up. If
+    /// that succeeds, the write ends as [superseded](crate::NoAnswer::Superseded).
+    pub fn withdraw(&mut self, session: usize) {
+        self.record_stall_call(&StallCall::Withdraw(session));
+        if let Some(pending) = self.sessions.get_mut(session).and_then(|it| it.pending.as_mut()) {
+            pending.is_withdrawn = !S::is_read(&pending.op.op);
+        }
+    }
+
+    /// Lets a leader that has stalled start no write before it has asked whether its client still
+    /// waits. It asks after `delay`, in which the driver looks at its own clients.
+    pub fn recover(&mut self, now: Instant, delay: Duration) {
+        self.record_stall_call(&StallCall::Recover(delay));
+        self.server.begin_recovery(now + delay);
+    }
+
+    /// Lets a leader ask which requests are still wanted, if that is due. Call this after each
+    /// step, and at the time that it returns, but not while an execution has results.
+    #[inline]
+    pub fn maybe_call_roll(&mut self, cx: &mut Cx<'_, S, R>) -> Option<Instant> {
+        if self.server.next_roll_call(cx.now)? <= cx.now {
+            self.record_stall_call(&StallCall::CallRoll);
+            self.server.call_roll(cx);
+        }
+        self.server.next_roll_call(cx.now)
+    }
+
+    /// Repeats the requests that may be lost, because a connection to or from a server was down.
+    /// In a busy cluster, their timeouts would take long.
+    pub fn on_reconnected(&mut self, now: Instant, peer: NodeId) {
+        self.record_stall_call(&StallCall::Reconnected(peer));
+        self.server.on_lost_replies();
+        if self.leader == Some(peer) {
+            self.forget_requests();
+            self.retry_at = Some(now);
         }
     }
 

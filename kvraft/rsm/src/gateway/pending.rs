@@ -55,6 +55,9 @@ pub struct Pending<O> {
     /// Whether the operation ends instead of being sent again.
     #[serde(skip)]
     pub is_expired: bool,
+    /// See [`Gateway::withdraw`](super::Gateway::withdraw).
+    #[serde(skip)]
+    pub is_withdrawn: bool,
 }
 
 /// What has become of the copies of a request. A refusal of one says nothing about the others.
@@ -103,6 +106,7 @@ impl<O: Serialize> Pending<O> {
             busy_timeouts: 0,
             copies: Copies::default(),
             is_expired: false,
+            is_withdrawn: false,
         }
     }
 
@@ -114,6 +118,11 @@ impl<O: Serialize> Pending<O> {
     /// Returns how often the request has been sent.
     pub fn requests(&self) -> u32 {
         self.requests
+    }
+
+    /// Returns whether no copy of the request can take effect.
+    pub fn is_void(&self) -> bool {
+        self.copies.void >= self.requests
     }
 
     pub fn on_sent(&mut self) {
@@ -176,7 +185,7 @@ impl<O: Serialize> Pending<O> {
 
     /// Returns whether its next steps depend only on what a recording has.
     pub fn can_resume(&self) -> bool {
-        self.copies == Copies::default() && !self.is_expired
+        self.copies == Copies::default() && !self.is_expired && !self.is_withdrawn
     }
 
     /// Notes that [`REQUEST_TIMEOUT`] has passed once more without a reply.

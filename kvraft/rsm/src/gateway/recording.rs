@@ -2,7 +2,7 @@
 
 use super::{Cx, Gateway, Pending, Session};
 use crate::change::ChangeRequest;
-use crate::encodings::{CAPACITY_CALL, EXPIRE_CALL, SHORTEN_CALL, STEP_DOWN_CALL};
+use crate::encodings::{CAPACITY_CALL, EXPIRE_CALL, SHORTEN_CALL, STALL_CALL, STEP_DOWN_CALL};
 use crate::executions::ExecutionResults;
 use crate::{Config, Once, OnceOp, Service};
 use labgob::internal::decode_long_prefix;
@@ -91,7 +91,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         cx: &mut Cx<'_, S, R>,
         calls: &'a [u8],
     ) -> Result<&'a [u8], String> {
-        // `GatewayCall` can't get variants, so six calls have their own encodings.
+        // `GatewayCall` can't get variants, so later calls have their own encodings.
         if let Some(((token, request), rest)) = ChangeRequest::read_call(calls) {
             self.request_change(cx, token, request);
             return Ok(rest);
@@ -116,6 +116,12 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             && let Ok((bytes, rest)) = labgob::decode_prefix(rest)
         {
             self.server.on_measured(cx, bytes);
+            return Ok(rest);
+        }
+        if let [STALL_CALL, rest @ ..] = calls
+            && let Ok((call, rest)) = labgob::decode_prefix(rest)
+        {
+            self.repeat_stall_call(cx, &call);
             return Ok(rest);
         }
         let (call, rest) = decode_long_prefix::<GatewayCall<S::Op>>(calls)

@@ -6,7 +6,7 @@ use raft::{Index, Term};
 
 impl<S: Service> Requests<S> {
     /// Panics if an invariant is violated. It looks at every request, so it is for simulations.
-    pub fn check(&self, leading_term: Option<Term>, applied: Index, is_window_full: bool) {
+    pub fn check(&self, leading_term: Option<Term>, applied: Index, may_hold: bool) {
         assert!(
             leading_term.is_some() || self.copies.is_empty() && self.turns.is_idle(),
             "a follower keeps {self:?}"
@@ -23,7 +23,6 @@ impl<S: Service> Requests<S> {
         kept.sort_unstable();
         assert!(kept.iter().eq(self.copies.keys()), "{kept:?} are kept, of {:?}", self.copies);
 
-        let may_hold = self.has_barrier() || is_window_full;
         assert!(may_hold || !self.has_held(), "nothing holds back {:?}", self.held);
 
         let is_ordered = self.confirmed.iter().is_sorted_by_key(|(index, _)| *index);

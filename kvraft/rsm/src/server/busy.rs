@@ -97,6 +97,11 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.room.skip_time(since, now);
     }
 
+    /// Notes that the answers to long reads may be lost, so that their copies must run.
+    pub(crate) fn on_lost_replies(&mut self) {
+        self.requests.on_lost();
+    }
+
     /// Tells all gateways to keep waiting, if this server leads.
     pub(super) fn announce_progress(&mut self, cx: &mut Cx<'_, S, R>) {
         if self.leading_term.is_none() {

@@ -23,6 +23,12 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
     }
 
+    #[inline]
+    pub(super) fn has_requests_to_run(&self) -> bool {
+        let has_work = self.requests.has_ready_read(self.applied) || self.may_run_writes();
+        has_work && self.leading_term.is_some() && !self.parts.is_loading()
+    }
+
     /// Returns whether writes wait, and the whole log is applied.
     #[inline]
     pub(super) fn may_run_writes(&self) -> bool {
@@ -63,7 +69,7 @@ impl<S: Service, R: Consensus> Server<Once<S>, R> {
         cx: &mut Cx<'_, Once<S>, R>,
         results: ExecutionResults<S::Op, S::Reply>,
     ) {
-        if !self.has_execution() || results.applied != self.applied {
+        if !self.has_requests_to_run() || results.applied != self.applied {
             return;
         }
         let has_kept_waiting = self.requests.has_old(cx.now);

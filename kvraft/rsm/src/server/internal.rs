@@ -101,7 +101,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if self.has_stopped() {
             return;
         }
-        self.requests.check(self.leading_term, self.applied, self.is_window_full());
+        self.requests.check(self.leading_term, self.applied, self.must_hold());
         self.levels.check(self.service.level(), disk);
         self.changes.check(self.raft.members(Index::new(u64::MAX)));
         if self.applied == self.raft.status().last.index {
@@ -112,8 +112,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns whether [`next_execution`](Server::next_execution) has something to run.
     #[inline]
     pub fn has_execution(&self) -> bool {
-        let has_work = self.requests.has_ready_read(self.applied) || self.may_run_writes();
-        has_work && self.leading_term.is_some() && !self.parts.is_loading()
+        self.has_requests_to_run() && !self.roll_call.holds_requests()
     }
 }
 

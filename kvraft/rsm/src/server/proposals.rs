@@ -298,7 +298,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     // ---- held requests -----------------------------------------------------------------------
 
     #[inline]
-    fn window(&self) -> usize {
+    pub(super) fn window(&self) -> usize {
         let piece_bytes = (S::HOOKS.piece_bytes)(&self.service);
         piece_bytes.map_or(usize::MAX, |bytes| window::size(self.config.max_raft_state, bytes))
     }
@@ -311,7 +311,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns whether a new request must stay out of the log.
     #[inline]
     pub(super) fn must_hold(&self) -> bool {
-        self.requests.has_barrier() || self.is_window_full()
+        self.requests.has_barrier() || self.is_window_full() || self.roll_call.holds_requests()
     }
 
     /// Lets a window of held requests follow the effects of an execution, even if more writes wait.
@@ -324,12 +324,13 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Starts held requests, until this many bytes are unapplied.
-    fn release_held(&mut self, cx: &mut Cx<'_, S, R>, limit: usize) {
+    pub(super) fn release_held(&mut self, cx: &mut Cx<'_, S, R>, limit: usize) {
         if self.requests.has_held() && self.requests.has_old(cx.now) {
             self.announce_progress(cx);
         }
         while self.unapplied.bytes < limit
             && !self.requests.has_proposal()
+            && !self.roll_call.holds_requests()
             && let Some(kept) = self.requests.take_held()
         {
             if self.config.reads == Reads::Index && S::is_read(&kept.request.op) {

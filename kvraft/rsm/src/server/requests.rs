@@ -1,6 +1,6 @@
 //! Takes the requests of clients, and replies to them.
 
-use super::{Cx, Host, Server};
+use super::{Cx, Host, RollCall, Server};
 use crate::checks::check_value;
 use crate::executions::Executions;
 use crate::hooks::Situation;
@@ -148,6 +148,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             let waiting = WaitingClient { node, client, seq, read: Some(op) };
             return self.requests.at_raft.add(WaitsFor::Read(id), waiting);
         }
+        self.roll_call.on_write(kept.node);
         if self.leading_term.is_some()
             && let Some(level) = self.level_of_write_to_run(op)
         {
@@ -243,6 +244,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             self.decline(cx, &kept, NotLeader { leader: None });
         }
         self.executions = Executions::default();
+        self.roll_call = RollCall::default();
     }
 
     /// Tells a client that its request isn't in the log, and can't get there now. The server names

@@ -2,12 +2,14 @@
 //! several groups.
 
 mod broadcasts;
+mod incoming;
 
-use super::link::{Frames, MAX_FRAME, MAX_LONG_FRAME, MAX_OVERHEAD, write_frame};
+use super::link::{MAX_FRAME, MAX_LONG_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{LinkEvent, Outgoing};
 use broadcasts::Broadcasts;
-use kvraft_groups::internal::{Condition, MemberExt, Visit, as_visit};
-use kvraft_groups::{Answer, Ask, Member, Request, membership};
+use incoming::Incoming;
+use kvraft_groups::internal::{Condition, MemberExt, Visit};
+use kvraft_groups::{Answer, Ask, Member, membership};
 use kvraft_host::dispatch::Cx;
 use kvraft_host::health::{Health, SERVES};
 use kvraft_host::metrics::Kind::{Counter, Gauge, Text};
@@ -15,7 +17,7 @@ use kvraft_host::metrics::{Metric, metric};
 use kvraft_host::{Links, Sockets};
 use kvraft_redis::{Router, Shared, SharedWithGroups};
 use kvraft_rsm::internal::Envelope;
-use kvraft_rsm::{Finished, Seq, SessionId};
+use kvraft_rsm::{Finished, NoAnswer, Seq, SessionId};
 use kvraft_store::group::Layout;
 use kvraft_store::handover::Phase;
 use kvraft_store::{Command, Response, Store, group};
@@ -23,21 +25,13 @@ use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
 use runtime::Output;
 use runtime::internal::Reserve;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 /// The log target, by which users filter.
 const LOG: &str = "kvraft_server::member";
 
 type Server = kvraft_host::Server<Store>;
-
-/// How many requests of a link that may have long replies are under way together. The next ones
-/// wait until the other side has read the replies: some bytes of reads could otherwise take
-/// gigabytes.
-const MAX_LONG: usize = 64;
-
-/// Each this many bytes of a request count as one such request.
-const LONG_BYTES: usize = 256 << 10;
 
 /// How much the unread input of all links can exceed `--max-input`. A parcel must arrive whatever
 /// that limit is: no group serves its slots meanwhile.
@@ -65,6 +59,10 @@ pub struct Groups {
     with_input: Vec<usize>,
     /// Links with new output.
     with_output: Vec<usize>,
+    /// See [`Links::hold_until`].
+    held_until: Option<Instant>,
+    /// Whether a link has ended since the links were last read.
+    has_lost_link: bool,
     /// Whether this server has found out if the store has groups.
     is_informed: bool,
     /// How many servers the store has, if it has groups.
@@ -72,66 +70,6 @@ pub struct Groups {
     /// Whether the log says that the cluster is [taken for a group](TAKEN_FOR_GROUP).
     has_warned: bool,
     now: Instant,
-}
-
-/// A link that another server or a command has opened.
-#[derive(Default)]
-struct Incoming {
-    client: usize,
-    input: Frames,
-    /// How much this link adds to the input of all clients.
-    counted: usize,
-    heard_at: Option<Instant>,
-    /// The ids of its requests under way that are long or [may have long replies](MAX_LONG), and
-    /// how much each counts.
-    long: Vec<(u64, usize)>,
-    /// Whether its next requests wait for these.
-    is_held_back: bool,
-    /// The version of the users with which it has logged in.
-    users_version: u64,
-    output: Vec<u8>,
-    is_closing: bool,
-}
-
-impl Incoming {
-    fn close(&mut self, why: &str) {
-        log::warn!(target: LOG, "closed a link from another group: {why}");
-        (self.is_closing, self.input) = (true, Frames::default());
-    }
-}
-
-fn has_short_response(command: &Command) -> bool {
-    match command {
-        Command::Put { .. }
-        | Command::Append { .. }
-        | Command::Add { .. }
-        | Command::Delete { .. } => true,
-        Command::All(commands) => commands.iter().all(has_short_response),
-        // Visits wait. If 64 of them kept a link from being read, the push that wakes them couldn't
-        // arrive.
-        Command::Group { .. } if as_visit(command).is_some() => true,
-        Command::Group { op, .. } => op.command().is_none_or(has_short_response),
-        Command::In { command, .. } => has_short_response(command),
-        // These count as long. That only limits how many are under way together.
-        Command::Get { .. }
-        | Command::Set { .. }
-        | Command::SetFor { .. }
-        | Command::Scan { .. }
-        | Command::When { .. }
-        | Command::AddFloat { .. }
-        | Command::Write { .. }
-        | Command::Exists { .. }
-        | Command::Length { .. }
-        | Command::Count
-        | Command::Tick(_)
-        | Command::Expire { .. }
-        | Command::TimeLeft { .. }
-        | Command::Clear
-        | Command::Call(_)
-        | Command::Done { .. }
-        | Command::Large(_)
-        | Command::Watch { .. } => false,
-    }
 }
 
 impl Groups {
@@ -150,6 +88,8 @@ impl Groups {
             last_link: 0,
             with_input: Vec::new(),
             with_output: Vec::new(),
+            held_until: None,
+            has_lost_link: false,
             is_informed: false,
             servers: 0,
             has_warned: false,
@@ -182,32 +122,30 @@ impl Groups {
 
     fn read_links(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
         let max_frame = if self.shared.has_groups() { MAX_LONG_FRAME } else { MAX_FRAME };
+        if self.held_until.take_if(|at| *at <= cx.now).is_some() {
+            self.with_input.extend(self.incoming.keys());
+        }
+        let mut withdrawn = BTreeSet::new();
         for number in std::mem::take(&mut self.with_input) {
             let Some(link) = self.incoming.get_mut(&number) else { continue };
             link.heard_at = Some(cx.now);
-            while !link.is_closing {
-                link.is_held_back = link.long.iter().map(|it| it.1).sum::<usize>() >= MAX_LONG;
-                if link.is_held_back {
-                    break;
+            for id in link.read(max_frame) {
+                if link.remove(id) {
+                    self.member.reply(server, number, id, Answer::None(NoAnswer::Superseded));
+                } else {
+                    withdrawn.insert((number, id));
                 }
-                let unread = link.input.unread();
-                match link.input.next(max_frame) {
-                    Ok(None) => break,
-                    Ok(Some(Request { id, ask: Ask::Reach(address), .. })) => {
-                        self.outgoing.try_to_reach(cx.now, &address, (number, id));
-                    }
-                    Ok(Some(request)) => {
-                        let is_short =
-                            matches!(&request.ask, Ask::Do(op) if has_short_response(&op.op));
-                        let weight =
-                            usize::from(!is_short) + (unread - link.input.unread()) / LONG_BYTES;
-                        link.long.extend((weight > 0).then_some((request.id, weight)));
-                        self.member.on_request(server, cx, number, request);
-                    }
-                    Err(why) => {
-                        link.close(&why);
-                        self.with_output.push(number);
-                    }
+            }
+            if link.is_closing {
+                self.with_output.push(number);
+            }
+            while self.held_until.is_none()
+                && let Some(request) = link.next_request()
+            {
+                if let Ask::Reach(address) = &request.ask {
+                    self.outgoing.try_to_reach(cx.now, address, (number, request.id));
+                } else {
+                    self.member.on_request(server, cx, number, request);
                 }
             }
             let unread = link.input.unread();
@@ -215,6 +153,12 @@ impl Groups {
             if unread > MAX_OVERHEAD {
                 self.limit_input();
             }
+        }
+        // The other side of a lost link repeats what its clients still wait for.
+        if std::mem::take(&mut self.has_lost_link) || !withdrawn.is_empty() {
+            self.member.withdraw_forwarded(server, |link, id| {
+                withdrawn.contains(&(link, id)) || !self.incoming.contains_key(&link)
+            });
         }
     }
 
@@ -239,7 +183,9 @@ impl Groups {
     pub fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
         self.now = cx.now;
         self.look_at(server);
-        self.read_links(server, cx);
+        if !self.with_input.is_empty() || self.has_lost_link || self.held_until.is_some() {
+            self.read_links(server, cx);
+        }
         self.outgoing.read(cx.now, |event| match event {
             LinkEvent::Reply(from, reply) => {
                 if !self.broadcasts.on_reply(cx.now, from, &reply) {
@@ -268,10 +214,8 @@ impl Groups {
             let Some(link) = self.incoming.get_mut(&number) else { continue };
             self.with_output.extend(link.output.is_empty().then_some(number));
             write_frame(&reply, &mut link.output);
-            if reply.answer != Answer::Busy
-                && let Some(at) = link.long.iter().position(|(id, _)| *id == reply.id)
-            {
-                link.long.swap_remove(at);
+            if reply.answer != Answer::Busy {
+                link.on_answered(reply.id);
             }
         }
     }
@@ -286,11 +230,16 @@ impl Groups {
         if self.has_work(self.now) {
             return Some(self.now);
         }
-        let times = [self.outgoing.next_wakeup(self.now), self.broadcasts.next_wakeup()];
+        let times =
+            [self.outgoing.next_wakeup(self.now), self.broadcasts.next_wakeup(), self.held_until];
         times.into_iter().flatten().chain(self.member.next_wakeup()).min()
     }
 
     pub fn expire_writes(&mut self, server: &mut Server, now: Instant) {
+        for (number, link) in &mut self.incoming {
+            link.close("this server was frozen, so the link's requests are past their deadline");
+            self.with_output.push(*number);
+        }
         self.outgoing.drop_unsent();
         self.member.expire_writes(server, now);
     }
@@ -371,14 +320,9 @@ impl Groups {
         self.outgoing.flush();
         while let Some(number) = self.with_output.pop() {
             if self.incoming.contains_key(&number) {
-                let Incoming { client, output, is_closing, is_held_back, .. } =
-                    self.incoming.get_mut(&number)?;
-                return Some(Output {
-                    client: *client,
-                    bytes: output,
-                    close: *is_closing,
-                    has_more: *is_held_back,
-                });
+                let link = self.incoming.get_mut(&number)?;
+                let (client, close, has_more) = (link.client, link.is_closing, link.has_queued());
+                return Some(Output { client, bytes: &mut link.output, close, has_more });
             }
         }
         None
@@ -394,8 +338,7 @@ impl Links for Groups {
     fn add_link(&mut self, client: usize, output: Vec<u8>) {
         self.last_link += 1;
         self.by_client.insert(client, self.last_link);
-        let users_version = self.shared.users_version();
-        let link = Incoming { client, users_version, output, ..Incoming::default() };
+        let link = Incoming::new(client, self.shared.users_version(), output);
         self.incoming.insert(self.last_link, link);
         self.with_output.push(self.last_link);
     }
@@ -413,13 +356,19 @@ impl Links for Groups {
     }
 
     fn wants_input(&self, client: usize) -> bool {
-        self.by_client.get(&client).is_some_and(|number| !self.incoming[number].is_held_back)
+        self.by_client.get(&client).is_some_and(|number| self.incoming[number].wants_input())
+    }
+
+    fn hold_until(&mut self, time: Instant) {
+        // Otherwise one stall after another could hold the links for ever.
+        self.held_until.get_or_insert(time);
     }
 
     fn remove_link(&mut self, client: usize) {
         if let Some(link) = self.by_client.remove(&client).and_then(|it| self.incoming.remove(&it))
         {
             self.shared.count_input(link.counted, 0);
+            self.has_lost_link = true;
         }
     }
 }
@@ -447,6 +396,10 @@ impl Router for Groups {
 
     fn close(&mut self, server: &mut Server, session: usize) {
         self.member.close(server, session);
+    }
+
+    fn withdraw(&mut self, server: &mut Server, session: usize) {
+        self.member.withdraw(server, session);
     }
 
     fn is_delayed(&self, now: Instant, database: Option<u8>) -> bool {

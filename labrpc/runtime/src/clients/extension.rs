@@ -1,7 +1,7 @@
 //! The hooks of a frontend for scripts, membership changes and links between clusters.
 
-use super::Meanwhile;
 use super::places::{Admission, Occupancy};
+use super::{Hangup, Meanwhile, Stall};
 use crate::cluster::Roster;
 use labrpc::{Instant, NodeId, Persister, Process};
 use std::net::SocketAddr;
@@ -63,8 +63,15 @@ pub trait Stalls<P: Process> {
     /// Learns since when the other thread waits for the disk, or that it doesn't.
     fn on_sync(&mut self, since: Option<Instant>);
 
-    /// Keeps the writes under way from being sent again. A freeze has outlasted their deadline.
-    fn expire_writes(&mut self, process: &mut P, now: Instant);
+    /// Learns that a client has ended its connection, as soon as the system reports that.
+    fn on_hangup(&mut self, client: usize, hangup: Hangup);
+
+    /// Learns of a stall, after the hangups of that time. [`advance`](crate::Frontend::advance)
+    /// follows at once, because a message from a new leader would make the process repeat requests.
+    fn on_stall(&mut self, process: &mut P, now: Instant, stall: &Stall);
+
+    /// Learns that a connection to or from a server is back, and that messages may be lost.
+    fn on_reconnected(&mut self, process: &mut P, now: Instant, peer: NodeId);
 }
 
 /// Tells the runtime which servers the cluster has.

@@ -103,8 +103,6 @@ impl Meanwhile for Ports<'_> {
             stream.writable = true;
             if let Some(input) = stream.look_ahead() {
                 let output = frontend.answer(client, input);
-                let is_answered = input.is_empty();
-                stream.has_waited |= is_answered;
                 stream.queue(&output);
                 // After an error, the loop's next write fails too.
                 let _ = stream.flush();

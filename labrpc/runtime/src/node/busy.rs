@@ -1,6 +1,6 @@
 //! Keeps a node in its cluster while it, or another one, does long work.
 
-use super::thaw::FreezeWatch;
+use super::stalls::StallWatch;
 use super::{Node, Running};
 use crate::clients::Frontend;
 use crate::frame::{Kind, write_frame};
@@ -28,7 +28,7 @@ pub(super) struct Busy {
     /// When the node last asked for events.
     polled_at: Option<Instant>,
     timer: TimerRule,
-    pub freezes: Option<FreezeWatch>,
+    pub stalls: Option<StallWatch>,
 }
 
 impl Busy {
@@ -36,13 +36,23 @@ impl Busy {
     pub fn new(options: Option<KeepaliveOptions>, stopper: &Stopper, clock: Clock) -> Self {
         let Some(options) = options else { return Self::default() };
         let keepalive = Keepalive::default();
-        let (freezes, on_life) = FreezeWatch::new(clock);
+        let (stalls, on_life) = StallWatch::new(clock);
         keepalive.start(options, stopper.is_busy.clone(), on_life);
-        Self { keepalive: Some(keepalive), freezes: Some(freezes), ..Self::default() }
+        Self { keepalive: Some(keepalive), stalls: Some(stalls), ..Self::default() }
+    }
+
+    /// Notes that the loop is about to wait for events.
+    pub fn begin_wait(&mut self) {
+        if let Some(stalls) = &mut self.stalls {
+            stalls.on_wait();
+        }
     }
 
     pub fn begin_turn(&mut self, now: Instant) {
         self.polled_at = Some(now);
+        if let Some(stalls) = &mut self.stalls {
+            stalls.on_events(now);
+        }
         if let Some(keepalive) = &mut self.keepalive {
             keepalive.begin_turn();
         }

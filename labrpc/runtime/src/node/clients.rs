@@ -2,13 +2,14 @@
 
 use super::servers::LOG;
 use super::{Node, Running, token};
-use crate::clients::{Admission, Frontend, Place};
+use crate::clients::{Admission, Frontend, Hangup, Place};
 use crate::logging::warn;
 use crate::options::Options;
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use labrpc::{Context, Process, Wire};
 use mio::Poll;
+use mio::event::Event;
 use mio::net::TcpStream;
 use std::io::{self, Write};
 
@@ -22,6 +23,15 @@ where
     F: Frontend<P>,
     B: FnOnce(&mut Context<'_, P::Message>) -> P,
 {
+    pub(super) fn on_client_event(&mut self, client: usize, event: &Event) {
+        self.clients.on_event(client, event);
+        if let Some(hangup) = Hangup::of(event)
+            && let Some(extension) = self.frontend.extension()
+        {
+            extension.on_hangup(client, hangup);
+        }
+    }
+
     pub(super) fn accept_clients(&mut self) {
         self.accept_up_to(ACCEPTED_AT_ONCE);
     }

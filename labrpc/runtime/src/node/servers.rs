@@ -164,6 +164,9 @@ where
         if let Err(why) = self.cluster.check(hello) {
             return Ok(Some(why));
         }
+        if self.incoming[number].hello.is_none() {
+            self.on_reconnected(hello.from.into());
+        }
         self.incoming[number].accept(hello.clone());
         if let Some(difference) = self.cluster.password_difference(hello) {
             self.warn_once(&format!(
@@ -250,6 +253,15 @@ where
             let input = Some(Input::Lost(peer));
             self.state.step(&mut self.peers, process, input, |it, cx| it.on_lost(cx, peer));
         }
+    }
+
+    /// Tells the frontend that a connection to or from another server is back.
+    pub(super) fn on_reconnected(&mut self, number: usize) {
+        let Self { process: Some(process), frontend, state, peers, .. } = self else { return };
+        let Some(extension) = frontend.extension() else { return };
+        let peer = NodeId::new(number as u16);
+        state.step(peers, process, None, |it, cx| extension.on_reconnected(it, cx.now, peer));
+        state.record_calls(frontend);
     }
 
     /// Refuses a server whose folder was set back to an older copy. It ends when it learns of that.

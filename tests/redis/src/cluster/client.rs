@@ -9,6 +9,7 @@ use crate::words::{encode, is, words};
 use labgob::Bytes;
 use labrpc::{NodeId, SimTime};
 use std::collections::VecDeque;
+use std::mem;
 use std::time::Duration;
 
 /// The pause after a server has refused the connection, or the commands of a client that insists.
@@ -44,6 +45,7 @@ struct Line {
     is_accepted: bool,
     /// Whether a pipeline is under way.
     is_busy: bool,
+    has_retracted: bool,
     input: Vec<u8>,
     answered: usize,
     cursor: Bytes,
@@ -92,11 +94,13 @@ impl Client {
     /// Takes the open commands that a connection has sent after a time out of the history. An
     /// answer to them, or an effect, is then a failure. Returns whether there were any.
     pub fn retract(&mut self, stream: Stream, after: SimTime) -> bool {
-        let (Some(line), Some(conversation)) = (&self.line, self.history.last_mut()) else {
+        let (Some(line), Some(conversation)) = (&mut self.line, self.history.last_mut()) else {
             return false;
         };
-        line.stream == stream
-            && conversation.requests.extract_if(line.answered.., |it| it.sent > after).count() > 0
+        let has_any = line.stream == stream
+            && conversation.requests.extract_if(line.answered.., |it| it.sent > after).count() > 0;
+        line.has_retracted |= has_any;
+        has_any
     }
 
     /// Returns the write that it has sent to give it up, if it still waits for that.
@@ -146,8 +150,15 @@ impl Client {
         let (opener, server) = (Host::Client(self.number), servers[self.server % servers.len()]);
         let stream = Stream { opener, server, number: self.connections };
         let (is_accepted, is_busy, input, answered) = Default::default();
-        self.line =
-            Some(Line { stream, is_accepted, is_busy, input, answered, cursor: "0".into() });
+        self.line = Some(Line {
+            stream,
+            is_accepted,
+            is_busy,
+            has_retracted: false,
+            input,
+            answered,
+            cursor: "0".into(),
+        });
         wires.send(now, stream.request(Content::Open));
     }
 
@@ -261,6 +272,10 @@ impl Client {
                 continue;
             }
             let request = conversation.requests.get_mut(line.answered);
+            // A leader whose disks are full refuses a retracted write when it arrives.
+            if request.is_none() && reply.is_error("OOM") && mem::take(&mut line.has_retracted) {
+                continue;
+            }
             let request = request.ok_or_else(|| format!("{reply} answers no command"))?;
             match &reply {
                 Reply::Bulk(name) if is(&request.words[0], "SESSION") => {

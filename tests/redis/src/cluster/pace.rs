@@ -46,7 +46,9 @@ pub struct Pace {
     next_look: Instant,
     keepalive_rule: KeepaliveRule,
     timer_rule: TimerRule,
-    pub freezes: FreezeRule,
+    freezes: FreezeRule,
+    /// When the loop last got its events.
+    polled_at: Instant,
     /// Up to when `freezes` knows of the time between turns.
     watched_to: Instant,
 }
@@ -64,6 +66,7 @@ impl Pace {
             keepalive_rule: KeepaliveRule::default(),
             timer_rule: TimerRule::default(),
             freezes: FreezeRule::default(),
+            polled_at: Instant::ZERO,
             watched_to: Instant::ZERO,
         }
     }
@@ -87,9 +90,16 @@ impl Pace {
         let now = cx.now;
         self.turns += 1;
         self.turn_began = now;
+        self.polled_at = now;
         for Delayed { to, message, .. } in self.delayed.extract_if(.., |it| it.until <= now) {
             cx.send(to, message);
         }
+    }
+
+    pub fn take_stall(&mut self, now: Instant) -> Option<runtime::internal::Stall> {
+        let stall = self.freezes.take_stall(now, now.since(self.polled_at))?;
+        self.polled_at = now;
+        Some(stall)
     }
 
     pub fn puts_off_timer(&mut self, now: Instant) -> bool {

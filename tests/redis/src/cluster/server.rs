@@ -282,12 +282,14 @@ impl Node {
             match stall {
                 Stall::Script { until } if cx.now >= until => {
                     self.machine.pace.stall = None;
+                    self.maybe_recover(cx);
                     self.take_steps(cx, true);
                 }
                 Stall::Sync { until, .. }
                     if cx.now >= until && self.machine.capacity.has_stored(cx.disk) =>
                 {
                     self.machine.pace.stall = None;
+                    self.maybe_recover(cx);
                 }
                 _ => return,
             }
@@ -299,7 +301,7 @@ impl Node {
     fn turn(&mut self, cx: &mut Cx<'_>) {
         self.machine.capacity.snapshot = self.snapshot_bytes();
         self.machine.pace.begin_turn(cx);
-        self.maybe_thaw(cx);
+        self.maybe_recover(cx);
         let Self { server, frontend, machine, .. } = self;
         for event in self.inbox.drain(..) {
             match event {
@@ -314,7 +316,9 @@ impl Node {
                     extension(&mut **frontend).on_sync(None);
                     machine.step_of(server, cx, Process::on_synced);
                 }
-                Event::Packets(packets) => self.connections.on_packets(&mut **frontend, packets),
+                Event::Packets(packets) => {
+                    self.connections.on_packets(&mut **frontend, packets, cx.now)
+                }
             }
         }
         self.touched = self.connections.read(&mut **frontend);
@@ -322,18 +326,21 @@ impl Node {
         self.take_steps(cx, false);
     }
 
-    /// Does what the runtime does first after a freeze.
-    fn maybe_thaw(&mut self, cx: &mut Cx<'_>) {
+    /// Does what the runtime does first after a stall.
+    fn maybe_recover(&mut self, cx: &mut Cx<'_>) {
         let Self { server, frontend, machine, status, connections, inbox, .. } = self;
-        let Some(freeze) = machine.pace.freezes.take(cx.now) else { return };
-        cx.note("thaws", format_args!("after {:?}", freeze.0));
+        let Some(mut stall) = machine.pace.take_stall(cx.now) else { return };
+        cx.note("has stalled", format_args!("and was frozen for {:?}", stall.frozen_for));
         for event in inbox {
             if let Event::Packets(packets) = event {
-                connections.on_packets(&mut **frontend, mem::take(packets));
+                connections.on_packets(&mut **frontend, mem::take(packets), cx.now);
             }
         }
-        connections.on_thaw(&mut **frontend, freeze);
-        machine.step_of(server, cx, |server, cx| freeze.end(&mut **frontend, server, cx, status));
+        stall.full = connections.on_stall(cx.now);
+        machine.step_of(server, cx, |server, cx| {
+            extension(&mut **frontend).on_stall(server, cx.now, &stall);
+            frontend.advance(server, cx, status);
+        });
     }
 
     /// Takes the steps of a turn, and ends it unless a slow script begins.
@@ -378,7 +385,7 @@ impl Node {
 
     fn end_turn(&mut self, cx: &mut Cx<'_>) {
         let Self { server, frontend, machine, .. } = self;
-        self.connections.write(&mut **frontend, mem::take(&mut self.touched));
+        self.connections.write(&mut **frontend, mem::take(&mut self.touched), cx);
         self.status.last_sent = Some(cx.now);
         self.next_turn = cx.now + TURN;
         if !machine.limits.has_long_steps() {

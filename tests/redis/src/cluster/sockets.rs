@@ -2,16 +2,20 @@
 
 use super::wires::{Content, Host, Packet, Stream, server_at};
 use kvraft_host::Sockets;
-use kvraft_server::Server;
-use labrpc::{Instant, NodeId};
-use runtime::internal::{Freeze, FrozenConnection};
+use kvraft_server::{Server, ServerMessage};
+use labrpc::{Context, Instant, NodeId};
+use runtime::internal::{FULL_BUFFER, Hangup};
 use runtime::{Frontend, Output};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
+use std::time::Duration;
 
 /// How many bytes one read returns at most.
 const BUFFER: usize = 64 << 10;
+
+/// After a wait of this length, a server starts nothing for a client whose input has ended.
+pub const BOUND: Duration = Duration::from_secs(1);
 
 pub struct Connections {
     /// The accepted connections by their numbers, which are used again.
@@ -34,6 +38,25 @@ struct Client {
     bytes: VecDeque<u8>,
     input: Input,
     has_more: bool,
+    /// When it was accepted, or last got output.
+    served_at: Instant,
+    /// When a stall last ended, or a wait for output that has reached the bound.
+    late_at: Option<Instant>,
+}
+
+impl Client {
+    fn on_output(&mut self, now: Instant) {
+        if now >= self.served_at + BOUND {
+            self.late_at = Some(now);
+        }
+        self.served_at = now;
+    }
+
+    /// Returns whether the server may take the client for gone.
+    fn may_be_dropped(&self, now: Instant) -> bool {
+        let was_late = self.late_at.is_some_and(|at| now < at + BOUND);
+        self.input != Input::Open && (was_late || now >= self.served_at + BOUND)
+    }
 }
 
 impl Connections {
@@ -56,7 +79,12 @@ impl Connections {
         self.links.0.borrow_mut().packets.push(packet);
     }
 
-    pub fn on_packets(&mut self, frontend: &mut dyn Frontend<Server>, packets: Vec<Packet>) {
+    pub fn on_packets(
+        &mut self,
+        frontend: &mut dyn Frontend<Server>,
+        packets: Vec<Packet>,
+        now: Instant,
+    ) {
         for Packet { stream, is_reply, content } in packets {
             if is_reply {
                 self.links.on_reply(stream, content);
@@ -64,7 +92,7 @@ impl Connections {
             }
             let client = self.clients.iter_mut().find(|(_, client)| client.stream == stream);
             match (content, client) {
-                (Content::Open, _) => self.accept(frontend, stream),
+                (Content::Open, _) => self.accept(frontend, stream, now),
                 (_, None) => {}
                 (Content::Data(bytes), Some((number, client))) => {
                     client.bytes.extend(&bytes);
@@ -72,6 +100,9 @@ impl Connections {
                 }
                 (Content::End, Some((number, client))) => {
                     client.input = Input::Ending;
+                    if let Some(extension) = frontend.extension() {
+                        extension.on_hangup(*number, Hangup::InputEnds);
+                    }
                     self.unread.insert(*number);
                 }
                 (Content::Reset, Some((&number, _))) => self.close(frontend, number),
@@ -79,9 +110,16 @@ impl Connections {
         }
     }
 
-    fn accept(&mut self, frontend: &mut dyn Frontend<Server>, stream: Stream) {
+    fn accept(&mut self, frontend: &mut dyn Frontend<Server>, stream: Stream, now: Instant) {
         let number = free_number(&self.clients);
-        let client = Client { stream, bytes: VecDeque::new(), input: Input::Open, has_more: false };
+        let client = Client {
+            stream,
+            bytes: VecDeque::new(),
+            input: Input::Open,
+            has_more: false,
+            served_at: now,
+            late_at: None,
+        };
         self.clients.insert(number, client);
         frontend.open(number);
         self.send(stream.reply(Content::Open));
@@ -93,20 +131,16 @@ impl Connections {
         frontend.close(number);
     }
 
-    /// Closes the connections whose clients may have left during a freeze.
-    pub fn on_thaw(&mut self, frontend: &mut dyn Frontend<Server>, freeze: Freeze) {
-        for number in self.clients.keys().copied().collect::<Vec<_>>() {
-            let Client { stream, bytes, input, .. } = &self.clients[&number];
-            let backlog = FrozenConnection {
-                has_ended: *input != Input::Open,
-                is_link: frontend.extension().is_some_and(|it| it.is_link(number)),
-                bytes: bytes.len(),
-            };
-            if freeze.closes(backlog) {
-                self.send(stream.reply(Content::Reset));
-                self.close(frontend, number);
+    /// Notes that a stall has ended, and returns the connections with full buffers.
+    pub fn on_stall(&mut self, now: Instant) -> Vec<usize> {
+        let mut full = Vec::new();
+        for (number, client) in &mut self.clients {
+            client.late_at = Some(now);
+            if client.bytes.len() >= FULL_BUFFER {
+                full.push(*number);
             }
         }
+        full
     }
 
     /// Gives input to the frontend. Returns the connections that `write` must look at.
@@ -134,22 +168,37 @@ impl Connections {
         touched
     }
 
-    pub fn write(&mut self, frontend: &mut dyn Frontend<Server>, mut touched: BTreeSet<usize>) {
+    pub fn write(
+        &mut self,
+        frontend: &mut dyn Frontend<Server>,
+        mut touched: BTreeSet<usize>,
+        cx: &mut Context<'_, ServerMessage>,
+    ) {
         let mut closing = BTreeSet::new();
         while let Some(Output { client: number, bytes, close, has_more }) = frontend.next_output() {
             let bytes = std::mem::take(bytes);
             let Some(client) = self.clients.get_mut(&number) else { continue };
             client.has_more |= has_more;
+            if !bytes.is_empty() {
+                client.on_output(cx.now);
+            }
             let packet = (!bytes.is_empty()).then(|| client.stream.reply(Content::Data(bytes)));
             self.links.0.borrow_mut().packets.extend(packet);
             closing.extend(close.then_some(number));
             touched.insert(number);
         }
         for number in touched {
-            let Client { stream, bytes, input, has_more } = &self.clients[&number];
+            let Some(client) = self.clients.get(&number) else { continue };
+            let Client { stream, bytes, input, has_more, .. } = client;
             let is_done = *input == Input::Ended && !has_more && frontend.is_answered(number);
             if is_done || closing.contains(&number) {
-                self.send(stream.reply(Content::End));
+                // The oracle demands all answers before an end, but not before a reset.
+                if !frontend.is_answered(number) && client.may_be_dropped(cx.now) {
+                    cx.note("drops a late client", format_args!("{:?}", stream.opener));
+                    self.send(stream.reply(Content::Reset));
+                } else {
+                    self.send(stream.reply(Content::End));
+                }
                 self.close(frontend, number);
             } else if *has_more || !bytes.is_empty() || *input == Input::Ending {
                 self.unread.insert(number);

@@ -1,11 +1,9 @@
 //! Pauses and long scripts of servers, and the commands that must never run after them.
 
+use super::sockets::BOUND;
 use super::wires::{Content, Host, Packet};
 use super::{Cluster, is_blocked, ready_receiver};
 use std::time::Duration;
-
-/// After a wait of this length, a server starts nothing for a client that has left.
-const BOUND: Duration = Duration::from_secs(1);
 
 /// Without faults, all servers know within this time that a client has left.
 const NOTICE: Duration = Duration::from_millis(200);

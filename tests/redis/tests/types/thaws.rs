@@ -86,16 +86,16 @@ fn at_each_server(script_ms: u64) -> impl Iterator<Item = (CaseBuilder, usize)> 
 }
 
 fn changes_nothing(case: CaseBuilder) {
-    case.at(7_000, 2, "STRLEN {a}0;LLEN {a}q").passes(&["STRLEN {a}0 -> 0", "LLEN {a}q -> 1"]);
+    case.at(7_000, 2, "STRLEN {a}0").passes(&["STRLEN {a}0 -> 0", r#"{a}q 0 -1 -> ["job"]"#]);
 }
 
 #[test]
 fn no_kind_of_write_is_started_after_a_script_if_its_client_has_given_up() {
     let writes = [
         "SET {a}0 open",
-        "RPOP {a}q",
-        "MULTI;SET {a}0 open;RPOP {a}q;EXEC",
-        "SET {a}0 open;HELLO 2;RPOP {a}q",
+        "LPOP {a}q",
+        "MULTI;SET {a}0 open;LPOP {a}q;EXEC",
+        "SET {a}0 open;HELLO 2;LPOP {a}q",
         "EVAL $append 1 {a}0 open",
         "BLPOP {a}q 0",
         "BLMOVE {a}q {a}r LEFT LEFT 0",

@@ -1,0 +1,48 @@
+//! Which socket an event is about.
+
+use crate::{links, side_port};
+use mio::Token;
+
+pub const WAKER: Token = Token(0);
+pub const SERVERS: Token = Token(1);
+pub const CLIENTS: Token = Token(2);
+/// From here on, tokens alternate between three kinds of connections: to servers, from servers, and
+/// from clients.
+const CONNECTIONS: usize = 3;
+
+pub fn token(kind: usize, number: usize) -> Token {
+    Token(CONNECTIONS + 3 * number + kind)
+}
+
+/// What a token stands for. Connections have their numbers.
+pub enum Source {
+    Waker,
+    PortForServers,
+    PortForClients,
+    SidePort,
+    Link,
+    ToServer(usize),
+    FromServer(usize),
+    Client(usize),
+}
+
+impl Source {
+    #[inline]
+    pub fn of(token: Token) -> Self {
+        match token {
+            WAKER => Self::Waker,
+            SERVERS => Self::PortForServers,
+            CLIENTS => Self::PortForClients,
+            Token(side_port::FIRST_TOKEN..) => Self::SidePort,
+            Token(links::FIRST_TOKEN..side_port::FIRST_TOKEN) => Self::Link,
+            Token(token) => {
+                let number = (token - CONNECTIONS) / 3;
+                match (token - CONNECTIONS) % 3 {
+                    0 => Self::ToServer(number),
+                    1 => Self::FromServer(number),
+                    _ => Self::Client(number),
+                }
+            }
+        }
+    }
+}
