@@ -13,12 +13,12 @@ pub use meanwhile::{BusyFrontend, Meanwhile};
 pub use places::{Admission, Occupancy};
 pub use stalls::{FULL_BUFFER, FreezeRule, Hangup, MIN_STALL, Stall};
 
+use crate::handshakes::Queues;
 use crate::logging::warn;
 use crate::stream::Stream;
 use labrpc::{Instant, Process};
 use places::Places;
 use slab::Slab;
-use std::collections::VecDeque;
 use std::time::Duration;
 
 /// How many bytes are read from all clients together before the servers get their turn. Without a
@@ -110,7 +110,7 @@ pub(crate) struct Clients {
     connections: Slab<Client>,
     pub places: Places,
     /// Connections from which to read next, each once.
-    unread: VecDeque<usize>,
+    unread: Queues,
     /// Connections with an event or an answer in this turn, and those that can take more output.
     touched: Vec<usize>,
     /// When to look for clients that have [stopped reading](UNSENT_LIMIT), and for places that
@@ -132,7 +132,7 @@ impl Clients {
         Self {
             connections: Slab::new(),
             places: Places::new(limit),
-            unread: VecDeque::new(),
+            unread: Queues::default(),
             touched: Vec::new(),
             next_look: None,
             max_unsent: MAX_UNSENT,
@@ -190,7 +190,7 @@ impl Clients {
     fn read_later(&mut self, client: usize) {
         let connection = &mut self.connections[client];
         if !std::mem::replace(&mut connection.is_unread, true) {
-            self.unread.push_back(client);
+            self.unread.push(client, &connection.stream);
         }
     }
 
@@ -208,9 +208,10 @@ impl Clients {
                 self.read_later(client);
             }
         }
+        self.unread.begin_turn();
         let mut total = 0;
         while total < READ_AT_ONCE
-            && let Some(client) = self.unread.pop_front()
+            && let Some(client) = self.unread.pop()
         {
             let Some(connection) = self.connections.get_mut(client) else { continue };
             connection.is_unread = false;

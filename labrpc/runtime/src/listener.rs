@@ -13,6 +13,11 @@ use std::time::Duration;
 #[cfg(target_os = "linux")]
 const IDLE_LIMIT: Duration = Duration::from_secs(60);
 
+/// How many connections can wait at a port, if the system allows it. With mio's 128, the further
+/// clients of a burst would try again only after a second.
+#[cfg(unix)]
+const BACKLOG: i32 = 4096;
+
 /// The pause after an error, for example because the process has too many open files.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -91,6 +96,8 @@ impl Listeners {
     /// Opens a port whose events go to this registry.
     pub fn open_in(&mut self, registry: &Registry, address: SocketAddr) -> Result<(), Error> {
         let socket = TcpListener::bind(address).and_then(|mut socket| {
+            #[cfg(unix)]
+            rustix::net::listen(&socket, BACKLOG)?;
             registry.register(&mut socket, self.token, Interest::READABLE)?;
             Ok(socket)
         });

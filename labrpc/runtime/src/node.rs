@@ -434,9 +434,10 @@ where
                     },
                     surplus: VecDeque::new(),
                 };
+                let work = Work { me: state.me, now, disk: &state.journal };
                 if !has_worked
                     && let Some(extension) = frontend.extension()
-                    && extension.work(process, Work { now, disk: &state.journal }, &mut ports)
+                    && extension.work(process, work, &mut ports)
                 {
                     has_worked = true;
                     self.maybe_recover(self.state.clock.now())?;

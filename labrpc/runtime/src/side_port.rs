@@ -3,6 +3,7 @@
 //! The frontend serves it within its steps. Replies leave at once, without waiting for a sync, so
 //! they must depend on no write.
 
+use crate::handshakes::Queues;
 use crate::listener::Listeners;
 use crate::logging::warn;
 use crate::stream::Stream;
@@ -12,7 +13,7 @@ use mio::event::Event;
 use mio::net::TcpStream;
 use mio::{Registry, Token};
 use slab::Slab;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::sync::mpsc::Receiver;
@@ -95,7 +96,9 @@ pub struct SidePort<C> {
     /// The connections of [strangers](SideClient::is_unauthenticated), the oldest first.
     unauthenticated: BTreeSet<(Instant, usize)>,
     /// The connections to serve next.
-    due: VecDeque<usize>,
+    due: Queues,
+    /// Whether the next turn serves all of them, except for some handshakes.
+    serves_all: bool,
     next_warning: Instant,
 }
 
@@ -108,7 +111,8 @@ impl<C: SideClient> SidePort<C> {
             may_accept: false,
             connections: Slab::new(),
             unauthenticated: BTreeSet::new(),
-            due: VecDeque::new(),
+            due: Queues::default(),
+            serves_all: false,
             next_warning: Instant::ZERO,
         }
     }
@@ -123,7 +127,20 @@ impl<C: SideClient> SidePort<C> {
         if let Some(connection) = self.connections.get_mut(number)
             && !std::mem::replace(&mut connection.is_due, true)
         {
-            self.due.push_back(number);
+            self.due.push(number, &connection.stream);
+        }
+    }
+
+    /// Lets the next turn try every socket. During long work, the node gets no events.
+    pub fn wake_all(&mut self) {
+        self.may_accept = true;
+        self.serves_all = true;
+        for (number, connection) in &mut self.connections {
+            connection.stream.readable = true;
+            connection.stream.writable = true;
+            if !std::mem::replace(&mut connection.is_due, true) {
+                self.due.push(number, &connection.stream);
+            }
         }
     }
 
@@ -155,8 +172,11 @@ impl<C: SideClient> SidePort<C> {
                 let _ = self.admit(socket, now, &mut connect);
             }
         }
-        for _ in 0..PER_ITERATION {
-            let Some(number) = self.due.pop_front() else { break };
+        self.due.begin_turn();
+        let count =
+            if std::mem::take(&mut self.serves_all) { self.due.ready() } else { PER_ITERATION };
+        for _ in 0..count {
+            let Some(number) = self.due.pop() else { break };
             let Some(connection) = self.connections.get_mut(number) else { continue };
             connection.is_due = false;
             let stays = connection.exchange(&mut answer).unwrap_or(false);

@@ -34,7 +34,7 @@ impl Clock {
 
 /// Everything that a step of the process needs or produces.
 pub struct StepState<M> {
-    me: NodeId,
+    pub me: NodeId,
     /// Describes this node in the latest file of the recording. Its random numbers must come from
     /// this seed.
     start: Start,

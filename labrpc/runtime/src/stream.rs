@@ -92,6 +92,12 @@ impl Stream {
         self.half_closed |= event.is_read_closed() || event.is_error();
     }
 
+    /// Asks the system whether input waits in the socket.
+    #[cold]
+    pub fn has_bytes(&self) -> bool {
+        self.socket.peek(&mut [0]).is_ok_and(|length| length > 0)
+    }
+
     pub fn is_handshaking(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.is_handshaking())
     }

@@ -29,16 +29,17 @@ impl<C, D> GatewayFrontend<C, D> {
             if node.is_stopping() {
                 return ControlFlow::Break(());
             }
-            let info = BusyNode { cluster: figures.cluster };
+            let view = ClusterView::new(server, work.me, &figures.servers);
+            let info = BusyNode { cluster: ClusterView { id: figures.cluster, ..view } };
             node.serve(&mut Waiting { connect, clients, touched, info, service: PhantomData }, now);
             ControlFlow::Continue(())
         })
     }
 }
 
-/// What a handshake can learn of a busy server.
+/// What an urgent command can learn of a busy server.
 struct BusyNode {
-    cluster: u64,
+    cluster: ClusterView,
 }
 
 impl NodeInfo for BusyNode {
@@ -57,7 +58,7 @@ impl NodeInfo for BusyNode {
 
 impl HostInfo for BusyNode {
     fn cluster(&self) -> ClusterView {
-        ClusterView { id: self.cluster, ..ClusterView::default() }
+        self.cluster.clone()
     }
 }
 

@@ -86,6 +86,8 @@ pub trait Membership<P: Process> {
 /// What a frontend gets for its [work](Stalls::work).
 #[derive(Clone, Copy)]
 pub struct Work<'a> {
+    /// The node that works.
+    pub me: NodeId,
     /// The time at which the work begins.
     pub now: Instant,
     /// The disk of the process, only for reading.

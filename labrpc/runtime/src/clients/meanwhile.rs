@@ -6,6 +6,7 @@
 
 use super::places::{MAX_SURPLUS, SURPLUS_FILES, SURPLUS_LIMIT};
 use super::{Clients, Place, State};
+use crate::handshakes;
 use crate::listener::Listeners;
 use crate::stopper::Stopper;
 use crate::stream::Stream;
@@ -14,6 +15,9 @@ use mio::net::TcpStream;
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
+
+/// How many handshakes take a step each time, which is far less often than a turn of the loop.
+const HANDSHAKES: usize = 4 * handshakes::PER_TURN;
 
 /// What a node does for its frontend during long work.
 pub trait Meanwhile {
@@ -93,11 +97,18 @@ impl Meanwhile for Ports<'_> {
     fn serve(&mut self, frontend: &mut dyn BusyFrontend, now: Instant) {
         self.accept(frontend, now);
         let all: Vec<usize> = self.clients.connections.iter().map(|(client, _)| client).collect();
+        let mut handshakes = 0;
         for client in all {
             let connection = &mut self.clients.connections[client];
             let stream = &mut connection.stream;
             if connection.state != State::Open || stream.unsent() > 0 {
                 continue;
+            }
+            if stream.is_handshaking() && stream.has_bytes() {
+                handshakes += 1;
+                if handshakes > HANDSHAKES {
+                    continue;
+                }
             }
             // Without events, only a write can tell whether there is room.
             stream.writable = true;

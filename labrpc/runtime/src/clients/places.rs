@@ -73,8 +73,18 @@ struct Surplus {
 
 impl Places {
     pub fn new(limit: usize) -> Self {
-        let files = client_limit();
+        // Up to half of the files are kept for links.
+        let files = allow_connections(limit.saturating_add(MAX_SURPLUS).saturating_mul(2));
         Self { limit, files, surplus: Vec::new(), counted: None, next_warning: Instant::ZERO }
+    }
+
+    /// Gives a second port files for this many clients, but at most a quarter. Returns how many.
+    pub fn share_files(&mut self, wanted: usize) -> usize {
+        let own = self.limit.saturating_add(MAX_SURPLUS);
+        let files = allow_connections(own.max(wanted).saturating_mul(4));
+        let shared = wanted.min(files / 4);
+        self.files = files - shared;
+        shared
     }
 
     /// Returns how many clients are possible if some open files are kept for other connections.
@@ -216,24 +226,28 @@ impl Clients {
     }
 }
 
-/// Returns how many clients can be connected at the same time. Raises the limit on open files as
-/// far as the system allows.
+/// Returns how many connections the limit on open files allows, after an attempt to raise it for
+/// this many. It is the limit of the whole process, which may be a user's program.
 #[cfg(unix)]
-fn client_limit() -> usize {
+fn allow_connections(wanted: usize) -> usize {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     /// Older macOS refuses a higher limit, although it reports no maximum.
     const OPEN_MAX: u64 = 10_240;
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum });
-    if raise(maximum).is_err() && current.is_some_and(|files| files < OPEN_MAX) {
-        // If this fails too, the present limit stays.
-        let _ = raise(Some(OPEN_MAX));
+    let wanted = (wanted as u64).saturating_add(RESERVED_FILES).min(maximum.unwrap_or(u64::MAX));
+    for files in [wanted, wanted.min(OPEN_MAX)] {
+        let is_enough = current.is_none_or(|it| it >= files);
+        if is_enough
+            || setrlimit(Resource::Nofile, Rlimit { current: Some(files), maximum }).is_ok()
+        {
+            break;
+        }
     }
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     files.saturating_sub(RESERVED_FILES) as usize
 }
 
 #[cfg(not(unix))]
-fn client_limit() -> usize {
+fn allow_connections(_: usize) -> usize {
     usize::MAX
 }

@@ -25,8 +25,7 @@ pub fn add_side_port(node: &mut Node, port: u16, limit: usize) -> Result<SidePor
     let registry = registry.map_err(|error| format!("can't wait for events: {error}"))?;
     let (sender, events) = channel();
     node.side_events = Some(sender);
-    let limit = limit.min(node.clients.places.files / 4);
-    node.clients.places.files -= limit;
+    let limit = node.clients.places.share_files(limit);
     Ok(SidePortSetup {
         registry,
         events,

@@ -354,7 +354,7 @@ impl Node {
                 let is_odd = cx.now.since(Instant::ZERO).as_millis() % 2 == 1;
                 let mut killer = Killer { is_awake: is_odd && machine.limits.script_ms.is_some() };
                 let work = |cx: &mut Cx<'_>| {
-                    let work = Work { now: cx.now, disk: &*cx.disk };
+                    let work = Work { me: cx.me, now: cx.now, disk: &*cx.disk };
                     extension(&mut **frontend).work(server, work, &mut killer)
                 };
                 if !has_worked && machine.step(cx, work) {
