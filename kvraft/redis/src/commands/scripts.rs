@@ -4,7 +4,6 @@
 use crate::answer::{Answer, Built};
 use crate::batch::requirements::Extra;
 use crate::draft::db::Db;
-use crate::draft::interrupts::ScriptRun;
 use crate::draft::lookup::Access;
 use crate::draft::reply::{Done, Limit, Out, ensure};
 use crate::draft::words::is;
@@ -273,7 +272,8 @@ fn with_interpreter(
         interpreter.reset();
     }
     db.interpreter = Some(interpreter);
-    if let Some(why) = db.script.take().and_then(|script| script.end.get()) {
+    db.runs_script = false;
+    if let Some(why) = db.spent.run.end.get() {
         return Err(why.into());
     }
     result.unwrap_or_else(|panic| resume_unwind(panic))
@@ -310,7 +310,8 @@ fn eval(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, source: Source, access:
     let (keys, arguments) = words[3..].split_at(key_count(count, words.len() - 3)?);
     with_interpreter(db, |db, interpreter| {
         let name = load(&words[1], source, db.host.shared, interpreter)?;
-        db.script = Some(ScriptRun::new(name));
+        db.runs_script = true;
+        db.spent.run.on_script(name);
         let flushes = ScriptFlushes { script: name.as_bytes(), are_allowed, is_logged: false };
         let mut commands = ScriptCommands { db, access, flushes, limit: Limit::Time };
         let Writer { output, is_resp3 } = &mut out.writer;

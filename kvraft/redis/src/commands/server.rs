@@ -142,7 +142,7 @@ pub const SERVER_COMMANDS: &[Entry] = &[
     container(
         "sentinel",
         "Names the leader as the master: SENTINEL GET-MASTER-ADDR-BY-NAME name | MASTER name | \
-         MASTERS | SENTINELS name | REPLICAS name",
+         MASTERS | SENTINELS name | REPLICAS name | CKQUORUM name | MYID",
         &[
             local_subcommand("get-master-addr-by-name", 3, Connection::master_address),
             local_subcommand("master", 3, Connection::master),
@@ -151,6 +151,8 @@ pub const SERVER_COMMANDS: &[Entry] = &[
             // Libraries refuse a replica whose `ROLE` is master, and Predis then fails its reads.
             local_subcommand("replicas", 3, |client, _, _| client.writer.array(0)),
             local_subcommand("slaves", 3, |client, _, _| client.writer.array(0)),
+            local_subcommand("ckquorum", 3, Connection::check_quorum),
+            local_subcommand("myid", 2, Connection::sentinel_id),
         ],
     )
     .group("sentinel"),

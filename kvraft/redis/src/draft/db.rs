@@ -1,7 +1,7 @@
 //! The data as a command sees it, and the limits on what it does.
 
 use super::host::Host;
-use super::interrupts::ScriptRun;
+use super::interrupts::Run;
 use super::reply::{Done, Error, Limit, Out, ensure};
 use crate::answer::{Answer, Build};
 use crate::errors::WRONG_TYPE;
@@ -50,6 +50,7 @@ impl Type {
 #[derive(Default)]
 pub struct Spent {
     pub deadline: Duration,
+    pub run: Run,
     work: Cell<usize>,
     pub effect_bytes: usize,
     pub reply_bytes: usize,
@@ -80,8 +81,7 @@ pub struct Db<'a> {
     pub host: &'a Host<'a>,
     /// `None` while a script runs, and in a dry run, which runs no scripts.
     pub interpreter: Option<&'a mut Interpreter>,
-    /// The script that runs.
-    pub script: Option<ScriptRun>,
+    pub runs_script: bool,
     pub limits: Limits,
     pub spent: Spent,
     /// The time of day, which stands still during an execution.
@@ -111,7 +111,7 @@ impl<'a> Db<'a> {
             has_further_databases: store.has_further_databases(),
             host,
             interpreter,
-            script: None,
+            runs_script: false,
             limits,
             spent: Spent::default(),
             now: host.shared.time_of_day(),
@@ -265,8 +265,7 @@ impl<'a> Db<'a> {
 
     pub fn has_time(&self) -> bool {
         let now = self.host.clock();
-        now < self.spent.deadline
-            && self.script.as_ref().is_none_or(|it| it.goes_on(self.host, self.database, now))
+        now < self.spent.deadline && self.spent.run.goes_on(self.host, self.database, now)
     }
 
     pub fn now_ms(&self) -> i64 {

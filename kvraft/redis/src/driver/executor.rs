@@ -347,6 +347,7 @@ impl<'a> Executor<'a> {
         let error = match catch_unwind(AssertUnwindSafe(|| self.run_commands(unit, responses))) {
             Ok(Ok(())) => None,
             Ok(Err(limit)) => {
+                let limit = self.db.spent.run.end.get().unwrap_or(limit);
                 Some(format!("-{}\r\n", limit.explain(limits, self.db.host.shared.limits())))
             }
             Err(_) => Some(PANICKED.to_string()),

@@ -4,8 +4,8 @@ use crate::client::{Client, Failure, NO_REPLY, Servers, State, parse_info};
 
 const BUSY: &str = "busy: ";
 
-pub const ADVICE: &str = "the leader runs a long script, so all its clients wait. Send SCRIPT KILL \
-    to any server, or wait for --max-run-time. The script then changes nothing";
+pub const ADVICE: &str = "the leader runs a long command, so all its clients wait. Send SCRIPT \
+    KILL to any server if it has a script, or wait for --max-run-time. It then changes nothing";
 
 /// Asks servers for their states. The failure of a server in a long script names that script.
 pub fn states(servers: &Servers) -> Result<Vec<State>, String> {

@@ -241,7 +241,7 @@ fn begin_stream(out: &mut Out, key: &[u8]) -> Done {
 /// Does `XREAD` and `XREADGROUP`.
 pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let query = Query::parse(words)?;
-    if query.blocks && db.script.is_some() {
+    if query.blocks && db.runs_script {
         let name = String::from_utf8_lossy(&words[0]);
         let error = format!("ERR {name} command is not allowed with BLOCK option from scripts");
         return Err(error.into());
