@@ -181,21 +181,26 @@ impl Driver {
     ) -> ExecutionResults<Command, Response> {
         self.shared.select(None);
         let began = self.engine.clock.now();
-        let hub = self.engine.hub.borrow();
-        let shown = &self.engine.long_script;
+        let serve: ServeUrgent<'_> = &mut |now| {
+            if let Some(port) = &mut self.sentinel_port {
+                port.serve_without_events(server, &self.founders, now);
+            }
+            serve(now)
+        };
+        let shown = &self.engine.long_run;
         let interrupts = Interrupts { serve: RefCell::new(serve), shown, began: (now, began) };
-        let interrupt = |script, now| interrupts.run(&self.shared, script, now);
+        let interrupt = |run, now| interrupts.run(&self.shared, run, now);
         let host = Host {
             shared: &self.shared,
             clock: &self.engine.clock,
-            audience: hub.audience(),
+            audience: &self.engine.hub,
             lookup: &Table,
             watchdog: self.watchdog.as_ref(),
             interrupt: Some(&interrupt),
         };
         let interpreter = &mut self.engine.interpreter.borrow_mut();
 
-        self.toggle_watchdog();
+        host.toggle_watchdog();
         let (mut reads, mut writes) = (Vec::new(), Vec::new());
         let has_both = !execution.reads.is_empty() && !execution.writes.is_empty();
         if !has_both || !self.owes_writes {
@@ -205,7 +210,7 @@ impl Driver {
         if !self.owes_writes {
             writes = executor::run_writes(store_of(server), execution, &host, interpreter);
         }
-        self.toggle_watchdog();
+        host.toggle_watchdog();
 
         let applied = server.server().applied();
         let mut is_awaited = false;
@@ -223,12 +228,6 @@ impl Driver {
         let duration = self.engine.clock.now().saturating_sub(began);
         self.longest_execution = self.longest_execution.max(duration);
         ExecutionResults { reads, writes, applied, is_awaited }
-    }
-
-    fn toggle_watchdog(&self) {
-        if let Some(watchdog) = &self.watchdog {
-            watchdog.toggle();
-        }
     }
 
     /// Gives the results of [`work`](Self::work) to the server, which logs them.
@@ -254,8 +253,8 @@ impl Driver {
         self.reclaimer.advance(server, cx);
         self.has_execution = server.server().has_execution();
         self.applied = server.server().applied();
-        if self.sentinel_port.is_some() {
-            self.serve_sentinel_port(server, cx);
+        if let Some(port) = &mut self.sentinel_port {
+            port.serve(server, &self.founders, cx.now);
         }
         let mut hub = self.engine.hub.borrow_mut();
         if self.shared.has_groups() {

@@ -1,6 +1,6 @@
 //! What the leader's path needs of a server. Its connections share that with its driver.
 
-use crate::draft::host::{Clock, LongScript};
+use crate::draft::host::{Clock, LongRun};
 use crate::hub::Hub;
 use crate::lua::Interpreter;
 use std::cell::{Cell, RefCell};
@@ -16,8 +16,8 @@ pub(crate) struct Engine {
     pub interpreter: RefCell<Interpreter>,
     pub hub: RefCell<Hub>,
     pub clock: Clock,
-    /// The script that is interrupted at this moment.
-    pub long_script: Cell<Option<LongScript>>,
+    /// The run that is interrupted at this moment.
+    pub long_run: Cell<Option<LongRun>>,
     /// How long [slow work](Self::timed) has taken since the runtime last took the output.
     spent: Cell<Duration>,
     must_yield: Cell<bool>,

@@ -61,6 +61,7 @@ use kvraft_store::{DATABASES, Response, Store};
 use labrpc::Instant;
 use operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
 use queries::{Kills, Question};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::iter;
 use subscribers::Subscribers;
@@ -114,6 +115,13 @@ impl Receivers for Audience {
             Some(&self.own)
         };
         channels.map_or(0, |it| it.subscribers.count_receivers(space, channel))
+    }
+}
+
+/// An execution borrows the hub only for each count, because the Sentinel port uses it meanwhile.
+impl Receivers for RefCell<Hub> {
+    fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize {
+        self.borrow().audience.count_receivers(database, space, channel)
     }
 }
 

@@ -93,7 +93,7 @@ impl Connection {
 
     /// Handles a command. Returns `false` if the command must wait until the batch is answered.
     fn handle(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> bool {
-        if self.is_at_sentinel_port && self.answer_at_sentinel_port(arguments) {
+        if self.is_at_sentinel_port && self.answer_at_sentinel_port(arguments, node) {
             return true;
         }
         let found = self.find(arguments);

@@ -38,6 +38,8 @@ const MAX_NAME_BYTES: usize = 256;
 pub struct Sentinel {
     /// The names that `SENTINEL MASTERS` lists. Any other name means the same cluster.
     pub names: BTreeSet<String>,
+    /// The names for which clients have asked any server.
+    pub learned: BTreeSet<String>,
     /// Whether a client has asked this server, or was sent here by another one.
     pub is_used: bool,
     /// The number of the server to name, from 1. `None` while clients should wait.
@@ -72,13 +74,19 @@ impl Sentinel {
     }
 
     /// Takes the encoded [`Report`] of a follower, and returns this leader's encoded [`Choice`].
+    /// If the learned names follow the report, they follow the choice too.
     pub fn on_report(&mut self, report: &[u8], connections: usize, now: Instant) -> Vec<u8> {
         self.is_used = true;
-        if let Ok(report) = labgob::decode(report) {
+        let mut own_names = Vec::new();
+        if let Ok((report, names)) = labgob::decode_prefix(report) {
             self.reports.add(report, now);
+            if !names.is_empty() {
+                self.learn_all(names);
+                own_names = labgob::encode(&self.learned);
+            }
         }
         let own = self.report(connections, now);
-        labgob::encode(&self.reports.choose(own, now))
+        [labgob::encode(&self.reports.choose(own, now)), own_names].concat()
     }
 
     /// Learns the ports of the other servers from a choice, and returns its master.
@@ -88,11 +96,22 @@ impl Sentinel {
         choice.master
     }
 
-    /// Remembers the name that a client has for its master, to announce changes under it.
-    pub fn learn(&mut self, name: &[u8]) {
+    /// Remembers the name that a client has for its master, to announce changes under it. Returns
+    /// false if that is impossible, so that the client would miss a failover.
+    pub fn learn(&mut self, name: &[u8]) -> bool {
         let is_word = name.len() <= MAX_NAME_BYTES && name.iter().all(u8::is_ascii_graphic);
-        if is_word && !name.is_empty() && self.names.len() < MAX_NAMES {
-            self.names.insert(String::from_utf8_lossy(name).into());
+        let name = String::from_utf8_lossy(name);
+        if is_word && !name.is_empty() && self.learned.len() < MAX_NAMES {
+            self.learned.insert(name.to_string());
+        }
+        self.names.contains(&*name) || self.learned.contains(&*name)
+    }
+
+    /// Learns the encoded names of another server. A client asks one server for its master, but
+    /// must hear from the others if that one fails.
+    pub fn learn_all(&mut self, names: &[u8]) {
+        for name in labgob::decode::<BTreeSet<String>>(names).unwrap_or_default() {
+            self.learn(name.as_bytes());
         }
     }
 }

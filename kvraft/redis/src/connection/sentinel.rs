@@ -21,11 +21,18 @@ impl Connection {
     fn find_master(&mut self, question: Question, arguments: Arguments<'_>, node: &dyn NodeInfo) {
         let shared = self.shared.clone();
         let mut sentinel = shared.sentinel.borrow_mut();
-        if !self.is_at_sentinel_port {
-            sentinel.is_used = true;
-            sentinel.learn(arguments.get(2).unwrap_or_default());
+        sentinel.is_used = true;
+        if let Some(name) = arguments.get(2) {
+            if !sentinel.learn(name) {
+                return question.refuse(&mut self.writer);
+            }
+            // At the other port, strangers could fill the list.
+            if !self.is_at_sentinel_port {
+                sentinel.names.insert(String::from_utf8_lossy(name).into());
+            }
         }
-        let can_wait = self.engine.is_some() && !self.multi.is_executing();
+        let gets_mail = self.engine.as_ref().is_some_and(|it| it.long_run.get().is_none());
+        let can_wait = gets_mail && !self.multi.is_executing();
         if sentinel.master.is_none() && can_wait {
             let mailbox = self.await_mail(arguments);
             mailbox.borrow_mut().blocked_by = Some(Blocker::Query);
@@ -56,10 +63,26 @@ impl Connection {
         sentinel.list_others(self.is_at_sentinel_port, &node.host().cluster(), &mut self.writer);
     }
 
+    /// `SENTINEL CKQUORUM name`
+    pub(crate) fn check_quorum(&mut self, _: Arguments<'_>, node: &dyn NodeInfo) {
+        self.shared.sentinel.borrow().check_quorum(&node.host().cluster(), &mut self.writer);
+    }
+
+    /// `SENTINEL MYID`
+    pub(crate) fn sentinel_id(&mut self, _: Arguments<'_>, node: &dyn NodeInfo) {
+        let sentinel = self.shared.sentinel.borrow();
+        let id = sentinel.own_id(self.is_at_sentinel_port, &node.host().cluster());
+        self.writer.bulk(id.as_bytes());
+    }
+
     /// Answers or refuses a command at the Sentinel port. Returns `false` for the few commands
     /// that run as at the port for clients.
     #[cold]
-    pub(crate) fn answer_at_sentinel_port(&mut self, arguments: Arguments<'_>) -> bool {
+    pub(crate) fn answer_at_sentinel_port(
+        &mut self,
+        arguments: Arguments<'_>,
+        node: &dyn NodeInfo,
+    ) -> bool {
         let name = shown(&arguments[0]).to_ascii_lowercase();
         let second = arguments.get(1).unwrap_or_default();
         let is_about_itself = ABOUT_ITSELF.iter().any(|it| it.eq_ignore_ascii_case(second));
@@ -80,9 +103,8 @@ impl Connection {
                 self.writer.bulks(&Vec::from_iter(&self.shared.sentinel.borrow().names));
             }
             "info" => self.writer.text(&format!(
-                "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:sentinel\r\n\r\n\
-                 # Sentinel\r\nsentinel_masters:{}\r\n",
-                self.shared.sentinel.borrow().names.len()
+                "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:sentinel\r\n\r\n{}",
+                self.shared.sentinel.borrow().info(&node.host().cluster())
             )),
             _ => self.writer.error(&ErrorReply::NotAtSentinelPort.with(&[&name])),
         }

@@ -50,25 +50,47 @@ pub trait Receivers {
     fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize;
 }
 
-/// The script that is interrupted, as the connections see it.
+/// The scripts that a command or a transaction has begun.
+#[derive(Clone, Copy, Default)]
+pub enum Scripts {
+    #[default]
+    None,
+    One(Name),
+    /// With the latest one.
+    Several(Name),
+}
+
+/// The command or transaction that is interrupted, as the connections see it.
 #[derive(Clone, Copy)]
-pub struct LongScript {
-    pub name: Name,
+pub struct LongRun {
+    pub scripts: Scripts,
     pub database: u8,
     pub run_time: Duration,
     pub is_killed: bool,
 }
 
-impl fmt::Display for LongScript {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.name.as_bytes().escape_ascii();
-        let (seconds, database) = (self.run_time.as_secs_f64(), self.database);
-        write!(f, "script {name} has run for {seconds:.1} s in database {database}")
+impl LongRun {
+    /// Returns whether `SCRIPT KILL` or a stop may end it.
+    pub fn has_script(&self) -> bool {
+        !matches!(self.scripts, Scripts::None)
     }
 }
 
-/// Interrupts a script at a time of the [`Clock`]. Returns why it must end, if it must.
-pub type Interrupt<'a> = &'a dyn Fn(LongScript, Duration) -> Option<Limit>;
+impl fmt::Display for LongRun {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.scripts {
+            Scripts::None => f.write_str("a command or transaction without scripts")?,
+            Scripts::One(name) => write!(f, "script {}", name.as_bytes().escape_ascii())?,
+            Scripts::Several(name) => {
+                write!(f, "a transaction with script {}", name.as_bytes().escape_ascii())?;
+            }
+        }
+        write!(f, " has run for {:.1} s in database {}", self.run_time.as_secs_f64(), self.database)
+    }
+}
+
+/// Interrupts a run at a time of the [`Clock`]. Returns why it must end, if it must.
+pub type Interrupt<'a> = &'a dyn Fn(LongRun, Duration) -> Option<Limit>;
 
 /// The server on which a command runs.
 pub struct Host<'a> {
@@ -88,6 +110,13 @@ impl Host<'_> {
             watchdog.on_progress();
         }
         self.clock.now()
+    }
+
+    /// Notes that an execution begins or ends.
+    pub fn toggle_watchdog(&self) {
+        if let Some(watchdog) = self.watchdog {
+            watchdog.toggle();
+        }
     }
 
     /// Returns a new generator of random numbers.

@@ -1,6 +1,7 @@
-//! Interrupts a long script now and then, so that `SCRIPT KILL` or a stop can end it.
+//! Interrupts a long command or transaction now and then, so that the server can say what it does.
+//! If it has a script, `SCRIPT KILL` or a stop can end it.
 
-use super::host::{Host, LongScript};
+use super::host::{Host, LongRun, Scripts};
 use crate::limits::Limit;
 use crate::scripts::cache::Name;
 use crate::shared::Shared;
@@ -9,7 +10,7 @@ use labrpc::Instant;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-/// A script is *long* after this time, or after half of its time limit.
+/// A run is *long* after this time, or after half of its time limit.
 const LONG: Duration = Duration::from_secs(1);
 
 /// The time between two interrupts. It grows with their length, since each looks at all clients.
@@ -17,50 +18,55 @@ const MIN_PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 const PAUSE_PER_LENGTH: u32 = 10;
 
-/// What an execution needs to interrupt its scripts.
+/// What an execution needs to interrupt its runs.
 pub struct Interrupts<'a> {
     pub serve: RefCell<ServeUrgent<'a>>,
-    /// Has the script for the length of an interrupt.
-    pub shown: &'a Cell<Option<LongScript>>,
+    /// Has the run for the length of an interrupt.
+    pub shown: &'a Cell<Option<LongRun>>,
     /// When the execution began, by the server's clock and by the clock of commands.
     pub began: (Instant, Duration),
 }
 
-/// One run of a script. Its times are by the clock of commands.
-pub struct ScriptRun {
-    name: Name,
-    /// The first reading of the clock. Most scripts end before that.
+/// One run of a command or a transaction. Its times are by the clock of commands.
+#[derive(Default)]
+pub struct Run {
+    scripts: Scripts,
+    /// The first reading of the clock. Most runs end before that.
     began: Cell<Option<Duration>>,
     next_interrupt: Cell<Option<Duration>>,
-    /// Why the script must end early.
+    /// Why the run must end early.
     pub end: Cell<Option<Limit>>,
 }
 
-impl ScriptRun {
-    pub fn new(name: Name) -> Self {
-        Self { name, began: Cell::new(None), next_interrupt: Cell::new(None), end: Cell::new(None) }
+impl Run {
+    pub fn on_script(&mut self, name: Name) {
+        self.scripts = match self.scripts {
+            Scripts::None => Scripts::One(name),
+            _ => Scripts::Several(name),
+        };
     }
 
-    /// Interrupts the script if that is due. Returns whether it may go on.
+    /// Interrupts the run if that is due. Returns whether it may go on.
     pub fn goes_on(&self, host: &Host<'_>, database: u8, now: Duration) -> bool {
         let began = self.began.get().unwrap_or(now);
         self.began.set(Some(began));
         let first = || began + LONG.min(host.shared.limits().run_time / 2);
         if self.end.get().is_none() && now >= self.next_interrupt.get().unwrap_or_else(first) {
             let run_time = now.saturating_sub(began);
-            let script = LongScript { name: self.name, database, run_time, is_killed: false };
-            self.interrupt(host, script, now);
+            let run = LongRun { scripts: self.scripts, database, run_time, is_killed: false };
+            self.interrupt(host, run, now);
         }
         self.end.get().is_none()
     }
 
     #[cold]
-    fn interrupt(&self, host: &Host<'_>, script: LongScript, now: Duration) {
+    fn interrupt(&self, host: &Host<'_>, run: LongRun, now: Duration) {
         let Some(interrupt) = host.interrupt else { return };
         if self.next_interrupt.get().is_none() {
-            log::warn!("{script}, and other clients wait. SCRIPT KILL ends it");
+            let remedy = if run.has_script() { ". SCRIPT KILL ends it" } else { "" };
+            log::warn!("{run}, and other clients wait{remedy}");
         }
-        self.end.set(interrupt(script, now));
+        self.end.set(interrupt(run, now));
         let after = host.clock();
         let pause = after.saturating_sub(now) * PAUSE_PER_LENGTH;
         self.next_interrupt.set(Some(after + pause.clamp(MIN_PAUSE, MAX_PAUSE)));
@@ -68,17 +74,17 @@ impl ScriptRun {
 }
 
 impl Interrupts<'_> {
-    /// Answers the urgent commands of clients. Returns why the script must end, if it must.
-    pub fn run(&self, shared: &Shared, script: LongScript, now: Duration) -> Option<Limit> {
+    /// Answers the urgent commands of clients. Returns why the run must end, if it must.
+    pub fn run(&self, shared: &Shared, run: LongRun, now: Duration) -> Option<Limit> {
         let now = self.began.0 + now.saturating_sub(self.began.1);
         // The delay after failed logins must pass.
         shared.step_time.set(Some(now));
-        self.shown.set(Some(script));
+        self.shown.set(Some(run));
         let is_stopping = self.serve.borrow_mut()(now).is_break();
         let is_killed = self.shown.take().is_some_and(|it| it.is_killed);
         shared.select(None);
-        if is_stopping {
-            log::warn!("{script}, and ends without any change, because this server stops");
+        if is_stopping && run.has_script() {
+            log::warn!("{run}, and ends without any change, because this server stops");
             return Some(Limit::Interrupted("the script was ended, because the leader stops"));
         }
         is_killed.then_some(Limit::Interrupted("Script killed by user with SCRIPT KILL"))

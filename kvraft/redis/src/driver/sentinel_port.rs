@@ -3,13 +3,14 @@
 
 use super::Driver;
 use crate::connection::Connection;
+use crate::shared::Shared;
 use crate::users::Right;
-use kvraft_host::dispatch::Cx;
 use kvraft_host::{ClusterView, HostInfo, NodeInfo, Protocol, Server};
 use kvraft_resp::ErrorReply;
 use kvraft_store::Store;
-use labrpc::NodeId;
+use labrpc::{Instant, NodeId};
 use runtime::internal::{SideClient, SidePort, SidePortSetup};
+use std::rc::Rc;
 
 /// The connections of this port have numbers from here on. Those of the runtime have lower ones.
 const FIRST_NUMBER: usize = usize::MAX / 2;
@@ -20,9 +21,39 @@ const MAX_INPUT: usize = 16 << 10;
 pub struct SentinelPort {
     pub sockets: SidePort<Client>,
     needs_login: bool,
+    connect: Box<dyn FnMut() -> Connection>,
+    shared: Rc<Shared>,
 }
 
 impl SentinelPort {
+    pub fn serve(&mut self, server: &Server<Store>, founders: &[String], now: Instant) {
+        let connect = |number, address| {
+            let mut connection = (self.connect)();
+            connection.is_at_sentinel_port = true;
+            connection.client().number = FIRST_NUMBER + number;
+            connection.set_address(address);
+            if !self.needs_login {
+                connection.right = Right::LoggedIn;
+            }
+            Client(connection)
+        };
+        let node = Node { server, me: NodeId::new(self.shared.sentinel.borrow().me), founders };
+        self.sockets.serve(now, connect, |client, input| client.answer(input, &node));
+        self.shared.sentinel.borrow_mut().clients_at_port = self.sockets.clients();
+        self.shared.select(None);
+    }
+
+    /// Serves the port during a long command.
+    pub fn serve_without_events(
+        &mut self,
+        server: &Server<Store>,
+        founders: &[String],
+        now: Instant,
+    ) {
+        self.sockets.wake_all();
+        self.serve(server, founders, now);
+    }
+
     /// Takes its own connections out of those that have been woken.
     #[cold]
     pub fn take_own(&mut self, woken: &mut Vec<usize>) {
@@ -100,25 +131,11 @@ impl Driver {
         let mut sentinel = self.shared.sentinel.borrow_mut();
         sentinel.is_used = true;
         sentinel.own_port = Some(port);
-        self.sentinel_port = Some(SentinelPort { sockets: SidePort::new(setup), needs_login });
-    }
-
-    pub(super) fn serve_sentinel_port(&mut self, server: &Server<Store>, cx: &Cx<'_, Store>) {
-        let mut connector = self.connector();
-        let Some(SentinelPort { sockets, needs_login }) = &mut self.sentinel_port else { return };
-        let connect = |number, address| {
-            let mut connection = connector();
-            connection.is_at_sentinel_port = true;
-            connection.client().number = FIRST_NUMBER + number;
-            connection.set_address(address);
-            if !*needs_login {
-                connection.right = Right::LoggedIn;
-            }
-            Client(connection)
-        };
-        let node = Node { server, me: cx.me, founders: &self.founders };
-        sockets.serve(cx.now, connect, |client, input| client.answer(input, &node));
-        self.shared.sentinel.borrow_mut().clients_at_port = sockets.clients();
-        self.shared.select(None);
+        self.sentinel_port = Some(SentinelPort {
+            sockets: SidePort::new(setup),
+            needs_login,
+            connect: Box::new(self.connector()),
+            shared: self.shared.clone(),
+        });
     }
 }

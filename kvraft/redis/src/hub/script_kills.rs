@@ -34,6 +34,7 @@ impl Kill {
         match reply {
             _ if self.result.is_ok() => {}
             Ok(line) if line == "+OK" => self.result = Ok(()),
+            Ok(line) if line.strip_prefix('-') == Some(NOT_BUSY) => {}
             Ok(line) if ErrorReply::parse_line(&line) == Some(ErrorReply::WrongArity) => {}
             Ok(line) if ErrorReply::parse_line(&line).is_some_and(ErrorReply::is_denied) => {
                 self.result = Err(line[1..].into());

@@ -1,9 +1,9 @@
-//! `SCRIPT KILL`, and what else a server answers while a long script is interrupted.
+//! `SCRIPT KILL`, and what else a server answers while a long run is interrupted.
 //!
-//! The execution has borrowed the hub and the interpreter then, so these commands use neither.
+//! The execution has borrowed the interpreter then, and the hub sends no mail.
 
 use crate::connection::Connection;
-use crate::draft::host::LongScript;
+use crate::draft::host::LongRun;
 use crate::draft::words::is;
 use crate::errors::NOT_BUSY;
 use crate::hub::script_kills::KILL_HERE;
@@ -37,7 +37,7 @@ impl Connection {
         parser.receive(input);
         let mut used = 0;
         while self.is_between_commands()
-            && let Some(script) = self.engine.as_ref().and_then(|it| it.long_script.get())
+            && let Some(script) = self.engine.as_ref().and_then(|it| it.long_run.get())
             && let Ok(Parsed::Command(arguments)) = parser.peek(self.user.is_some(), MAX_COMMAND)
         {
             if has_words(arguments, &["script", "kill"]) || has_words(arguments, &KILL_HERE) {
@@ -79,15 +79,18 @@ impl Connection {
             }
             b"client" => !is(second, "list") && !is(second, "kill"),
             b"select" => second == b"0" || self.has_databases(node),
-            b"command" => true,
+            b"command" | b"sentinel" => true,
             _ => false,
         }
     }
 
-    fn kill_own_script(&mut self, script: LongScript) {
+    fn kill_own_script(&mut self, script: LongRun) {
         let Some(name) = self.user.as_ref().map(|user| &user.name) else {
             return self.writer.error(ErrorReply::NoLogin.text());
         };
+        if !script.has_script() {
+            return self.writer.error(NOT_BUSY);
+        }
         // The users may have changed since the script began.
         let user = self.shared.users.get().named(name.as_bytes());
         if user.is_none_or(|user| user.right_in(script.database) < Right::WriteKeys) {
@@ -102,7 +105,7 @@ impl Connection {
             let from = self.client().address.map(|it| format!(" from {it}")).unwrap_or_default();
             log::warn!("{script}, and user {name}{from} has killed it. It has changed nothing");
         }
-        self.engine().long_script.set(Some(LongScript { is_killed: true, ..script }));
+        self.engine().long_run.set(Some(LongRun { is_killed: true, ..script }));
         self.writer.status("OK");
     }
 }

@@ -4,6 +4,7 @@ use super::{Sentinel, ip_and_port};
 use kvraft_host::{ClusterView, Member};
 use kvraft_resp::{Writer, WriterExt};
 use labgob::Bytes;
+use std::fmt::Write;
 
 /// A subcommand that asks for the master.
 pub enum Question {
@@ -12,13 +13,28 @@ pub enum Question {
     Masters,
 }
 
+impl Question {
+    /// Answers as Redis does for a name that it doesn't know.
+    pub fn refuse(&self, writer: &mut Writer) {
+        match self {
+            Self::Address => writer.null_array(),
+            _ => writer.error("ERR No such master with that name"),
+        }
+    }
+}
+
 impl Sentinel {
-    /// Names the master. For a client that can't wait until one is chosen, that is the leader, or
-    /// else this server.
-    pub fn answer(&self, question: &Question, cluster: &ClusterView, writer: &mut Writer) {
+    /// For a client that can't wait until a master is chosen, returns the leader, or else this
+    /// server.
+    fn master_in<'a>(&self, cluster: &'a ClusterView) -> Option<&'a Member> {
         let find = |id| cluster.members.iter().find(|it| it.id == id);
         let master = self.master.and_then(find).or(cluster.leader.as_ref());
-        match (question, master.or_else(|| find(cluster.me))) {
+        master.or_else(|| find(cluster.me))
+    }
+
+    /// Names the master.
+    pub fn answer(&self, question: &Question, cluster: &ClusterView, writer: &mut Writer) {
+        match (question, self.master_in(cluster)) {
             (Question::Address, Some(master)) => writer.bulks(&ip_and_port(&master.address)),
             (Question::Master(name), Some(master)) => write_master(name, master, cluster, writer),
             (Question::Masters, Some(master)) => {
@@ -29,6 +45,44 @@ impl Sentinel {
             }
             // After this code, libraries ask the next Sentinel.
             (_, None) => writer.error("IDONTKNOW this server knows no master: ask another one"),
+        }
+    }
+
+    /// Returns the section of `INFO` that lists the masters.
+    pub fn info(&self, cluster: &ClusterView) -> String {
+        let mut text = format!("# Sentinel\r\nsentinel_masters:{}\r\n", self.names.len());
+        let Some(master) = self.master_in(cluster) else { return text };
+        let address = ip_and_port(&master.address).join(":");
+        let status = if cluster.leader.is_some() { "ok" } else { "sdown" };
+        let sentinels = other_voters(cluster).count() + 1;
+        for (number, name) in self.names.iter().enumerate() {
+            let _ = write!(
+                text,
+                "master{number}:name={name},status={status},address={address},slaves=0,\
+                 sentinels={sentinels}\r\n"
+            );
+        }
+        text
+    }
+
+    /// Says whether a majority is up. A leader shows that, even if not all servers report to it.
+    pub fn check_quorum(&self, cluster: &ClusterView, writer: &mut Writer) {
+        if cluster.leader.is_none() {
+            return writer.error("NOQUORUM this server hears no leader: see 'kvraft status'");
+        }
+        let usable = self.alive.len().max(quorum(cluster));
+        writer.status(&format!(
+            "OK {usable} usable Sentinels. Quorum and failover authorization can be reached"
+        ));
+    }
+
+    /// Returns the id under which the other servers [list](Self::list_others) this one.
+    pub fn own_id(&self, is_at_port: bool, cluster: &ClusterView) -> String {
+        let me = cluster.members.iter().find(|it| it.id == cluster.me);
+        let address = me.map_or("", |it| &it.address);
+        match (address.rsplit_once(':'), self.own_port) {
+            (Some((host, _)), Some(port)) if is_at_port => run_id(&format!("{host}:{port}")),
+            _ => run_id(address),
         }
     }
 
@@ -55,22 +109,28 @@ pub fn other_voters(cluster: &ClusterView) -> impl Iterator<Item = &Member> {
     cluster.members.iter().filter(|it| it.is_voter && it.id != cluster.me)
 }
 
+fn quorum(cluster: &ClusterView) -> usize {
+    cluster.members.iter().filter(|it| it.is_voter).count() / 2 + 1
+}
+
+fn run_id(address: &str) -> String {
+    sha1_smol::Sha1::from(address).digest().to_string()
+}
+
 fn write_master(name: &[u8], master: &Member, cluster: &ClusterView, writer: &mut Writer) {
-    let voters = cluster.members.iter().filter(|it| it.is_voter).count();
     let fields = [
         ("flags", "master".into()),
         ("role-reported", "master".into()),
         ("num-slaves", "0".into()),
         ("num-other-sentinels", other_voters(cluster).count().to_string()),
-        ("quorum", (voters / 2 + 1).to_string()),
+        ("quorum", quorum(cluster).to_string()),
     ];
     write_server(name, &master.address, &fields, writer);
 }
 
 fn write_server(name: &[u8], address: &str, fields: &[(&str, String)], writer: &mut Writer) {
     let [ip, port] = ip_and_port(address);
-    let run_id = sha1_smol::Sha1::from(address).digest().to_string();
-    let common = [("ip", ip), ("port", port), ("runid", run_id)];
+    let common = [("ip", ip), ("port", port), ("runid", run_id(address))];
     writer.map(1 + common.len() + fields.len());
     writer.bulk(b"name");
     writer.bulk(name);

@@ -3,6 +3,8 @@
 mod answers;
 #[cfg(unix)]
 mod backup;
+#[cfg(all(unix, feature = "types"))]
+mod busy;
 #[cfg(unix)]
 mod catch_up;
 #[cfg(all(unix, feature = "types"))]
@@ -67,7 +69,7 @@ mod start;
 #[cfg(unix)]
 mod status;
 mod text;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "types"))]
 mod thaws;
 #[cfg(all(unix, feature = "types"))]
 mod types;

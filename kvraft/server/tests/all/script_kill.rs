@@ -7,10 +7,10 @@ use crate::machine::{
 use std::fs;
 use std::process::Command;
 
-const NO_LIMIT: &str = "--max-run-time=10m";
-const ENDLESS: &str = "EVAL \"redis.call('SET', 'a', 'lost') \
+pub const NO_LIMIT: &str = "--max-run-time=10m";
+pub const ENDLESS: &str = "EVAL \"redis.call('SET', 'a', 'lost') \
     while true do pcall(redis.call, 'GET', 'a') end\" 0";
-const KILLED: &str = "ERR nothing was done: Script killed by user with SCRIPT KILL";
+pub const KILLED: &str = "ERR nothing was done: Script killed by user with SCRIPT KILL";
 
 const USERS: &str = r#"
 [root]
@@ -37,7 +37,7 @@ fn runs(machine: &Machine, server: u16) -> usize {
 }
 
 /// Sends a script, and returns the server that runs it, once it is long.
-fn begin(machine: &Machine, client: &mut Client, script: &str) -> u16 {
+pub fn begin(machine: &Machine, client: &mut Client, script: &str) -> u16 {
     let before = [1, 2, 3].map(|server| (server, runs(machine, server)));
     client.send(script);
     let find = || before.iter().find(|(server, count)| runs(machine, *server) > *count);

@@ -125,12 +125,40 @@ fn sentinel_ports_name_each_other_and_carry_only_events() {
     assert!(sentinel.ask("HELLO 2").contains("mode sentinel"));
     sentinel.expect(&[(WHERE, "127.0.0.1")]);
     assert_eq!(sentinel.ask("ROLE"), "sentinel mymaster");
+    let master = format!("master0:name=mymaster,status=ok,address={}", machine.address(leader));
+    assert!(sentinel.ask("INFO").contains(&master));
+    let id = ports.client(leader).ask("SENTINEL MYID");
+    assert!(sentinel.ask("SENTINEL SENTINELS x").contains(&format!("runid {id} ")));
     sentinel.expect(&[("PSUBSCRIBE *", "psubscribe * 1"), ("PING", "pong")]);
     machine.client(follower).expect(&[("PUBLISH +sdown forged", "0")]);
 
     servers.remove(usize::from(leader) - 1);
-    assert!(sentinel.answer().starts_with("pmessage * +sdown master mymaster 127.0.0.1"));
-    assert!(sentinel.answer().starts_with("pmessage * +switch-master mymaster 127.0.0.1"));
+    for name in ["any-name", "mymaster"] {
+        assert!(sentinel.answer().starts_with(&format!("pmessage * +sdown master {name} 127.")));
+        assert!(sentinel.answer().starts_with(&format!("pmessage * +switch-master {name} 127.")));
+    }
+}
+
+#[test]
+fn servers_share_the_names_that_they_learn_and_refuse_those_that_they_cannot_announce() {
+    let machine = Machine::new();
+    let mut servers = machine.start_three(&[]);
+    let leader = leader(&machine);
+    let (mut asked, mut listener) = (machine.client(leader), machine.client(leader % 3 + 1));
+    for number in 0..100 {
+        asked.expect(&[(&format!("SENTINEL MASTER app-{number}"), "name app-")]);
+    }
+    asked.expect(&[(WHERE, "nil"), ("SENTINEL MASTER more", "ERR No such master")]);
+    listener.expect(&[("SUBSCRIBE +switch-master", "subscribe")]);
+    // Each report of the follower is a round, and follows the answer to the one before.
+    let mut rounds = || {
+        let info = asked.ask("INFO clients");
+        let (_, rest) = info.split_once("rounds:").unwrap();
+        rest.split_whitespace().next().unwrap().parse::<u32>().unwrap()
+    };
+    assert!(wait_for(60, || rounds() > 4));
+    servers.remove(usize::from(leader) - 1);
+    assert!(listener.answer().starts_with("message +switch-master app-0 "));
 }
 
 /// Starts one server with users. Its Sentinel port is that of number 2.

@@ -1,14 +1,15 @@
-//! What a real server does with its connections after a freeze.
+//! What a real server does with its connections after a stall.
 
 #![expect(clippy::disallowed_methods, reason = "the freeze is real")]
 
-use crate::machine::{KillOnDrop, Machine, connect, converse, succeeds, wait_for};
+use crate::machine::{KillOnDrop, Machine, connect, converse, start_new, succeeds, wait_for};
+use crate::script_kill::{ENDLESS, KILLED, NO_LIMIT, begin};
 use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::process::Command;
 use std::time::Duration;
 
-fn signal(server: &KillOnDrop, name: &str) {
+pub fn signal(server: &KillOnDrop, name: &str) {
     let command = format!("kill -{name} {}", server.0.id());
     assert!(Command::new("/bin/sh").args(["-c", &command]).status().unwrap().success());
 }
@@ -56,4 +57,61 @@ fn a_thawed_server_serves_only_the_clients_that_still_wait() {
     }));
     assert_eq!(patient.ask("KEYS *"), "patient");
     assert!(machine.log(1).contains("this server was frozen for"), "{}", machine.log(1));
+}
+
+/// Sends as much of the commands as the system takes, and closes the connection.
+fn give_up(port: u16, commands: &str) {
+    let mut client = connect(port);
+    client.set_write_timeout(Some(Duration::from_millis(100))).unwrap();
+    let _ = client.write_all(commands.as_bytes());
+}
+
+fn long_set(key: &str) -> String {
+    let value = "x".repeat(400_000);
+    format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${}\r\n{value}\r\n", key.len(), value.len())
+}
+
+#[test]
+fn after_a_short_freeze_only_the_long_write_of_a_patient_client_is_done() {
+    let (machine, port, server) = start_new(&[]);
+    let (server, mut patient) = (KillOnDrop(server), machine.client(1));
+    patient.expect(&[("DEL a", "0")]);
+    signal(&server, "STOP");
+    std::thread::sleep(Duration::from_millis(1_200));
+    give_up(port, &long_set("late"));
+    std::thread::scope(|threads| {
+        threads.spawn(|| converse(connect(port), &long_set("patient"), "+OK\r\n"));
+        std::thread::sleep(Duration::from_millis(100));
+        signal(&server, "CONT");
+    });
+    assert_eq!(patient.ask("KEYS *"), "patient");
+}
+
+#[test]
+#[ignore = "long"]
+fn no_server_starts_what_was_given_up_during_a_script() {
+    let machine = Machine::new();
+    let _servers = machine.start_three(&[NO_LIMIT, "--election-timeout=3s"]);
+    let mut owner = machine.client(1);
+    owner.expect(&[("RPUSH jobs job", "1")]);
+    let leader = begin(&machine, &mut owner, &format!("{ENDLESS}\r\nHELLO 2\r\nSET own 1"));
+    owner.0.get_ref().shutdown(Shutdown::Write).unwrap();
+    let mut patient = Vec::new();
+    for server in [leader, leader % 3 + 1] {
+        let port = machine.port(server);
+        give_up(port, "RPOP jobs\r\n");
+        give_up(port, "GET a\r\nHELLO 2\r\nSET behind 1\r\n");
+        give_up(port, &long_set("long"));
+        give_up(port, &long_set("pipeline").repeat(8));
+        patient.push(machine.client(server));
+        patient.last_mut().unwrap().send("SET patient 1");
+    }
+    std::thread::sleep(Duration::from_secs(3));
+    machine.client(leader).expect(&[("SCRIPT KILL", "OK")]);
+    assert_eq!(owner.answer(), KILLED);
+    assert!(owner.answer().starts_with("server"));
+    for mut client in patient.into_iter().chain([owner]) {
+        assert_eq!(client.answer(), "OK");
+    }
+    machine.client(1).expect(&[("EXISTS behind long pipeline", "0"), ("LLEN jobs", "1")]);
 }
