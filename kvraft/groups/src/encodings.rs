@@ -33,7 +33,7 @@ pub(super) fn empty_read() -> GroupOp {
     GroupOp::Client { route, command: Command::All(Vec::new()) }
 }
 
-/// Returns the request that withdraws the write with this id. It has no reply. Versions up to 0.6.0
+/// Returns the request that withdraws the RPC with this id. It has no reply. Versions up to 0.6.0
 /// reply with [`TRY_AGAIN`], which matches no RPC.
 pub(super) fn withdrawal(id: u64) -> Request {
     let session = SessionId { client: ClientId::new(id), since: 0 };
@@ -41,7 +41,7 @@ pub(super) fn withdrawal(id: u64) -> Request {
     Request { id: SECOND_OPINION, to: None, ask: Ask::Do(OnceOp { session, seq: Seq::new(1), op }) }
 }
 
-/// Returns the id of the write that a request withdraws, if it is a withdrawal.
+/// Returns the id of the RPC that a request withdraws, if it is a withdrawal.
 #[inline]
 pub fn as_withdrawal(request: &Request) -> Option<u64> {
     let Request { id: SECOND_OPINION, ask: Ask::Do(op), .. } = request else { return None };

@@ -61,10 +61,10 @@ pub trait MemberExt {
     /// Sends such a command again. It still takes effect at most once.
     fn repeat(&mut self, now: Instant, session: usize);
 
-    /// Does what [`Gateway::withdraw`] does, at whichever group the write waits.
+    /// Does what [`Gateway::withdraw`] does, at whichever group the command waits.
     fn withdraw<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, session: usize);
 
-    /// Withdraws the writes of other servers that pass a test of their sender and their id.
+    /// Withdraws the requests of other servers that pass a test of their sender and their id.
     fn withdraw_forwarded<R: Consensus>(
         &self,
         gateway: &mut Gateway<Store, R>,

@@ -168,10 +168,10 @@ impl Router {
         true
     }
 
-    /// Lets a command that writes begin no further pass. Returns its RPCs under way.
+    /// Lets a command begin no further pass. Returns its RPCs under way.
     pub fn withdraw(&mut self, session: usize) -> Vec<u64> {
         let Some(job) = self.jobs.get_mut(&session) else { return Vec::new() };
-        job.is_withdrawn = job.parts.iter().any(|part| !part.command.is_read());
+        job.is_withdrawn = true;
         job.pieces.iter().map(|(id, _)| *id).collect()
     }
 

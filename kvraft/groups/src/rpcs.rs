@@ -129,7 +129,7 @@ impl Rpc {
     }
 
     fn withdraw(&mut self, id: u64, requests: &mut VecDeque<(String, Request)>) {
-        if !self.is_withdrawn && self.of_client().is_some_and(|(_, command)| !command.is_read()) {
+        if !self.is_withdrawn {
             self.is_withdrawn = true;
             requests.extend(self.asked.iter().map(|address| (address.clone(), withdrawal(id))));
         }
@@ -218,7 +218,7 @@ impl Rpcs {
         id
     }
 
-    /// Sends a client's write no more, and asks the servers that have it not to start it.
+    /// Sends an operation no more, and asks the servers that have it not to start it.
     pub fn withdraw<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, id: u64) {
         let Some(rpc) = self.by_id.get_mut(&id) else { return };
         rpc.withdraw(id, &mut self.requests);
@@ -230,7 +230,8 @@ impl Rpcs {
     /// Stops waiting for an RPC. Its operation may still be done.
     pub fn cancel(&mut self, id: u64) {
         let Some(mut rpc) = self.by_id.remove(&id) else { return };
-        if !rpc.asked.is_empty() {
+        let is_of_client = matches!(rpc.caller, Caller::Client(_));
+        if !rpc.asked.is_empty() && is_of_client && as_visit(&rpc.op.op).is_none() {
             rpc.withdraw(id, &mut self.requests);
         }
         self.timers.remove(&(rpc.timer, id));
