@@ -37,8 +37,8 @@ pub trait Dispatch<S: Service>: Metrics<S> {
         server.close(session)
     }
 
-    /// Keeps the write of a session from being started, wherever it waits. If that succeeds, the
-    /// write ends as [superseded](kvraft_rsm::NoAnswer::Superseded).
+    /// Keeps the operation of a session from being started, wherever it waits. If that succeeds,
+    /// it ends as [superseded](kvraft_rsm::NoAnswer::Superseded).
     fn withdraw(&mut self, server: &mut Server<S>, session: usize) {
         server.withdraw(session);
     }

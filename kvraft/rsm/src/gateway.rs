@@ -261,7 +261,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         }
         if pending.is_withdrawn {
             // Otherwise a copy may have started, and its client may still read the answer.
-            if pending.is_void() {
+            if pending.is_void(S::is_read) {
                 self.finish(session, Err(NoAnswer::Superseded));
             }
             return;

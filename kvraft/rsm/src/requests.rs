@@ -287,21 +287,31 @@ impl<S: Service> Requests<S> {
         self.held.iter().chain(&self.writes).chain(reads).map(|it| it.node).collect()
     }
 
-    /// Removes and returns such requests of one gateway, except those that it still wants.
-    pub fn take_unwanted(&mut self, from: NodeId, wanted: &BTreeSet<RequestId>) -> Vec<Kept<()>> {
+    /// Removes and returns such requests of one gateway, and its other reads, unless it wants them.
+    pub fn take_unwanted(
+        &mut self,
+        from: NodeId,
+        wanted: &BTreeSet<RequestId>,
+        now: Instant,
+    ) -> Vec<Kept<()>> {
         let mut unwanted = Vec::new();
-        let mut stays = |kept: &Kept<S::Op>| {
-            let (client, seq) = kept.id();
-            let stays = kept.node != from || wanted.contains(&kept.id());
+        // A read that is confirming can have a copy at a turn, which keeps its count.
+        let at_turns: BTreeSet<_> = self.turns.requests().map(Kept::id).collect();
+        let mut stays = |node, id @ (client, seq): RequestId| {
+            let stays = node != from || wanted.contains(&id) || at_turns.contains(&id);
             if !stays {
-                unwanted.push(Kept::new(from, Request { client, seq, op: () }, kept.since));
+                let copies = self.copies.remove(&id).unwrap_or(1);
+                let request = Request { client, seq, op: () };
+                unwanted.push(Kept { node, request, since: now, copies });
             }
             stays
         };
-        self.held.retain(&mut stays);
-        self.writes.retain(&mut stays);
-        self.reads.retain(|(_, read)| stays(read));
-        unwanted.into_iter().map(|kept| self.leave(kept)).collect()
+        self.held.retain(|it| stays(it.node, it.id()));
+        self.writes.retain(|it| stays(it.node, it.id()));
+        self.reads.retain(|(_, it)| stays(it.node, it.id()));
+        self.confirmed.retain(|(_, it)| stays(it.node, (it.client, it.seq)));
+        self.at_raft.retain_reads(|it| stays(it.node, (it.client, it.seq)));
+        unwanted
     }
 
     // ---- at a turn ---------------------------------------------------------------------------

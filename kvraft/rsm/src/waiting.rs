@@ -98,6 +98,12 @@ impl<O> WaitingClients<O> {
         Some((event, self.take(event)?))
     }
 
+    /// Removes the reads that fail a test.
+    pub fn retain_reads(&mut self, mut stays: impl FnMut(&WaitingClient<O>) -> bool) {
+        self.by_event.retain(|_, waiting| waiting.read.is_none() || stays(waiting));
+        self.by_client.retain(|_, event| self.by_event.contains_key(event));
+    }
+
     /// Iterates over the entries for which clients wait.
     pub fn entries(&self) -> impl Iterator<Item = LogId> {
         self.by_event.keys().filter_map(|event| match event {

@@ -57,7 +57,7 @@ pub trait Router {
     /// Frees a session of the gateway.
     fn close(&mut self, server: &mut Server<Store>, session: usize);
 
-    /// Keeps the write of a session from being started, wherever it waits.
+    /// Keeps the operation of a session from being started, wherever it waits.
     fn withdraw(&mut self, server: &mut Server<Store>, session: usize);
 
     /// Returns whether long work delays a database, or with `None` any group.

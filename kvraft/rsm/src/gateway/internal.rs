@@ -102,12 +102,12 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         }
     }
 
-    /// Keeps the write of a session from being started, because its client may have given up. If
-    /// that succeeds, the write ends as [superseded](crate::NoAnswer::Superseded).
+    /// Keeps the operation of a session from being started, because its client may have given up.
+    /// If that succeeds, it ends as [superseded](crate::NoAnswer::Superseded).
     pub fn withdraw(&mut self, session: usize) {
         self.record_stall_call(&StallCall::Withdraw(session));
         if let Some(pending) = self.sessions.get_mut(session).and_then(|it| it.pending.as_mut()) {
-            pending.is_withdrawn = !S::is_read(&pending.op.op);
+            pending.is_withdrawn = true;
         }
     }
 

@@ -120,9 +120,10 @@ impl<O: Serialize> Pending<O> {
         self.requests
     }
 
-    /// Returns whether no copy of the request can take effect.
-    pub fn is_void(&self) -> bool {
-        self.copies.void >= self.requests
+    /// Returns whether no copy of the request can have a result. The copies of a read may share
+    /// one answer.
+    pub fn is_void(&self, is_read: fn(&O) -> bool) -> bool {
+        self.copies.void >= self.requests || self.copies.void > 0 && is_read(&self.op.op)
     }
 
     pub fn on_sent(&mut self) {

@@ -77,6 +77,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         after: Option<Index>,
         read: Kept<S::Op>,
     ) {
+        self.roll_call.on_request(read.node);
         match after {
             Some(after) if self.leading_term.is_some() => self.requests.add_read(after, read),
             _ => Self::answer(cx, &read, Answer::NotLeader { leader: None }),

@@ -148,7 +148,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             let waiting = WaitingClient { node, client, seq, read: Some(op) };
             return self.requests.at_raft.add(WaitsFor::Read(id), waiting);
         }
-        self.roll_call.on_write(kept.node);
+        self.roll_call.on_request(kept.node);
         if self.leading_term.is_some()
             && let Some(level) = self.level_of_write_to_run(op)
         {

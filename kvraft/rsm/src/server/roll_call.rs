@@ -79,8 +79,9 @@ impl RollCall {
         self.recovery.as_ref().is_some_and(Recovery::lacks_answer)
     }
 
+    /// Notes a request that changes the state, or may take long.
     #[inline]
-    pub fn on_write(&mut self, gateway: NodeId) {
+    pub fn on_request(&mut self, gateway: NodeId) {
         if let Some(recovery) = &mut self.recovery {
             recovery.gateways.entry(gateway).or_insert(Progress::ToAsk);
         }
@@ -88,7 +89,7 @@ impl RollCall {
 }
 
 impl<S: Service, R: Consensus> Server<S, R> {
-    /// Lets writes wait for a roll call at this time, if this server leads.
+    /// Lets requests wait for a roll call at this time, if this server leads.
     pub(crate) fn begin_recovery(&mut self, ask_at: Instant) {
         if self.leading_term.is_some() {
             let gateways = self.requests.gateways().into_iter().map(|it| (it, Progress::ToAsk));
@@ -139,7 +140,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             return;
         };
         // If a new request has overtaken the answer, its gateway repeats it.
-        for kept in self.requests.take_unwanted(from, &requests) {
+        for kept in self.requests.take_unwanted(from, &requests, cx.now) {
             cx.note("drops a request", format_args!("of {:?}", kept.request.client));
             self.decline(cx, &kept, NotLeader { leader: None });
         }

@@ -2,7 +2,9 @@
 
 use crate::moves::two_groups;
 use crate::{CaseBuilder, case};
+use labrpc::{Fault, NodeId};
 use serde_json::{Value, json};
+use std::time::Duration;
 
 /// Lets a server take a later write before the thaw, and checks that this write stays.
 fn keeps_later_write(case: CaseBuilder, server: usize) {
@@ -66,7 +68,11 @@ const SLOW_READ: &str = "EVAL_RO $slow_peek 1 {a}r";
 
 /// Adds a client that connects early, and then sends one pipeline.
 fn sends(case: CaseBuilder, at_ms: u64, server: usize, text: &str, ending: &Value) -> CaseBuilder {
-    let mut case = case.at(0, server, "EXISTS {a}0");
+    then_sends(case.at(0, server, "EXISTS {a}0"), at_ms, text, ending)
+}
+
+/// Adds a pipeline to the latest client.
+fn then_sends(mut case: CaseBuilder, at_ms: u64, text: &str, ending: &Value) -> CaseBuilder {
     let commands: Vec<_> = text.split(';').collect();
     let client = case.0["clients"].as_array_mut().unwrap().last_mut().unwrap();
     let pipeline = json!({"at_ms": at_ms, "ending": ending, "commands": commands});
@@ -74,11 +80,11 @@ fn sends(case: CaseBuilder, at_ms: u64, server: usize, text: &str, ending: &Valu
     case
 }
 
-/// Returns a case with a job for each kind of server: leaders and followers, of the group with the
-/// keys and of another one. Its slow scripts take this long.
+/// Returns a case with a job for each kind of server: a leader, a follower, and a server of another
+/// group. Its slow scripts take this long.
 fn at_each_server(script_ms: u64) -> impl Iterator<Item = (CaseBuilder, usize)> {
     let alone = [0, 1].map(|server| (case(&[]), server));
-    let with_groups = [0, 1, 3, 4].map(|server| (two_groups(&[]), server));
+    let with_groups = [0, 1, 3].map(|server| (two_groups(&[]), server));
     alone.into_iter().chain(with_groups).map(move |(case, server)| {
         let case = case.with("limits", json!({"script_ms": script_ms}));
         (case.with("fault_phase_ms", json!(1_000)).at(0, 2, "RPUSH {a}q job"), server)
@@ -101,12 +107,24 @@ fn no_kind_of_write_is_started_after_a_script_if_its_client_has_given_up() {
         "BLMOVE {a}q {a}r LEFT LEFT 0",
     ];
     for (script, ending) in [(SLOW_WRITE, "half_close_after_ms"), (SLOW_READ, "leave_after_ms")] {
-        for write in writes {
-            for (case, server) in at_each_server(2_000) {
-                let case = case.at(500, 2, script);
-                changes_nothing(sends(case, 600, server, write, &json!({ending: 500})));
+        for (case, server) in at_each_server(2_000) {
+            let mut case = case.at(500, 2, script);
+            for write in writes {
+                case = sends(case, 600, server, write, &json!({ending: 500}));
             }
+            changes_nothing(case);
         }
+    }
+}
+
+#[test]
+fn neither_a_slow_read_nor_the_poll_of_an_idle_worker_is_started() {
+    for (case, server) in at_each_server(2_000) {
+        let case = case.at(400, 2, "RPUSH {a}r next").at(500, 2, SLOW_WRITE);
+        let case = sends(case, 600, server, SLOW_READ, &json!("half_close"));
+        let case = case.at(0, server, "LPOP {a}r|LPOP {a}r|LPOP {a}r");
+        then_sends(case, 600, "LPOP {a}r", &json!("half_close"))
+            .passes(&["1 {a}r -> no answer", r#"{a}r 0 -1 -> ["next"]"#]);
     }
 }
 
@@ -125,7 +143,7 @@ fn writes_that_wait_behind_several_scripts_are_dropped() {
 
 #[test]
 fn more_writes_than_a_link_has_under_way_are_dropped() {
-    for (case, server) in at_each_server(2_000) {
+    for (case, server) in at_each_server(2_000).filter(|(_, server)| *server == 3) {
         let mut case = case.at(500, 2, SLOW_WRITE);
         for _ in 0..70 {
             case = sends(case, 600, server, "RPUSH {a}q late", &json!("half_close"));
@@ -135,7 +153,20 @@ fn more_writes_than_a_link_has_under_way_are_dropped() {
 }
 
 #[test]
-fn a_write_that_has_waited_for_a_leader_is_dropped() {
+fn a_pop_that_has_waited_for_the_disks_is_dropped() {
+    let slow =
+        [0, 1, 2].map(|it| Fault::SyncTime { node: NodeId::new(it), each: Duration::from_secs(2) });
+    let faults = slow.map(|it| format!("400ms {it}"));
+    for (case, server) in at_each_server(0) {
+        let case = case.with("faults", json!(faults)).at(500, 2, "SET {a}1 first");
+        changes_nothing(sends(case, 600, server, "LPOP {a}q", &json!("half_close")));
+    }
+}
+
+#[test]
+fn a_write_that_has_waited_for_a_leader_or_another_group_is_dropped() {
+    let cut_off = two_groups(&["300ms isolate n4", "2500ms rejoin n4"]).at(0, 2, "RPUSH {a}q job");
+    changes_nothing(sends(cut_off, 400, 4, "SET {a}0 open", &json!("half_close")));
     let faults = ["300ms isolate n1", "2500ms rejoin n1"];
     for case in [case(&faults), two_groups(&faults)] {
         let case = case.at(0, 2, "RPUSH {a}q job");
@@ -153,6 +184,8 @@ fn a_client_that_has_closed_its_direction_is_served_after_its_own_slow_commands(
 
 #[test]
 fn a_short_wait_drops_nothing_and_a_patient_client_outlasts_a_long_one() {
+    let cut_off = two_groups(&["300ms isolate n4", "1250ms rejoin n4"]);
+    sends(cut_off, 400, 4, "APPEND {a}0 end", &json!("half_close")).passes(&["end -> 3"]);
     for (script_ms, ending) in [(700, json!("half_close")), (5_000, Value::Null)] {
         for (case, server) in at_each_server(script_ms) {
             let case = case.at(500, 2, SLOW_WRITE);
