@@ -2,7 +2,7 @@
 //!
 //! A node *stalls* while it asks for no events, whatever the cause is. It is also *frozen* if it
 //! makes no progress: its process is stopped, or its loop is blocked. Then it sends no keepalives,
-//! so other servers don't wait for it. The [frontend](super::Stalls::on_stall) decides what to drop.
+//! so other servers don't wait for it. The [frontend](super::Stalls::on_stall) acts on both.
 
 use super::Clients;
 use labrpc::Instant;

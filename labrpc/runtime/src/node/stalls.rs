@@ -1,4 +1,4 @@
-//! How a node notices that it has stalled, and what it does first. `clients/stalls.rs` has the rule.
+//! How a node notices a [stall](Stall), and what it does first.
 
 use super::servers::LOG;
 use super::{MAX_EVENTS, Running, Source};
