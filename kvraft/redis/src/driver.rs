@@ -35,6 +35,10 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
+/// After reads that take this long, writes wait for the next execution. The server must first see
+/// whether their clients have given up.
+const SLOW_READS: Duration = Duration::from_millis(25);
+
 /// Does the work of the leader's path between the steps of a server.
 ///
 /// A command can take far longer than a step may, and reads clocks. So the server only keeps the
@@ -52,6 +56,8 @@ pub struct Driver {
     results: Option<ExecutionResults<Command, Response>>,
     /// Whether the server has calls that are ready to run.
     has_execution: bool,
+    /// Whether [slow reads](SLOW_READS) have kept writes waiting, so that these go first.
+    owes_writes: bool,
     /// The last applied entry.
     applied: Index,
     /// The last entry whose replies the runtime has taken.
@@ -87,6 +93,7 @@ impl Driver {
             sentinel_port: None,
             results: None,
             has_execution: false,
+            owes_writes: false,
             applied: Index::BEFORE_FIRST,
             answered: Index::BEFORE_FIRST,
             finished: VecDeque::new(),
@@ -174,24 +181,36 @@ impl Driver {
     ) -> ExecutionResults<Command, Response> {
         self.shared.select(None);
         let began = self.engine.clock.now();
-        let hub = self.engine.hub.borrow();
-        let shown = &self.engine.long_script;
+        let serve: ServeUrgent<'_> = &mut |now| {
+            if let Some(port) = &mut self.sentinel_port {
+                port.serve_without_events(server, &self.founders, now);
+            }
+            serve(now)
+        };
+        let shown = &self.engine.long_run;
         let interrupts = Interrupts { serve: RefCell::new(serve), shown, began: (now, began) };
-        let interrupt = |script, now| interrupts.run(&self.shared, script, now);
+        let interrupt = |run, now| interrupts.run(&self.shared, run, now);
         let host = Host {
             shared: &self.shared,
             clock: &self.engine.clock,
-            audience: hub.audience(),
+            audience: &self.engine.hub,
             lookup: &Table,
             watchdog: self.watchdog.as_ref(),
             interrupt: Some(&interrupt),
         };
         let interpreter = &mut self.engine.interpreter.borrow_mut();
 
-        self.toggle_watchdog();
-        let mut reads = executor::run_reads(store_of(server), execution, &host, interpreter);
-        let writes = executor::run_writes(store_of(server), execution, &host, interpreter);
-        self.toggle_watchdog();
+        host.toggle_watchdog();
+        let (mut reads, mut writes) = (Vec::new(), Vec::new());
+        let has_both = !execution.reads.is_empty() && !execution.writes.is_empty();
+        if !has_both || !self.owes_writes {
+            reads = executor::run_reads(store_of(server), execution, &host, interpreter);
+        }
+        self.owes_writes = has_both && !reads.is_empty() && host.clock() >= began + SLOW_READS;
+        if !self.owes_writes {
+            writes = executor::run_writes(store_of(server), execution, &host, interpreter);
+        }
+        host.toggle_watchdog();
 
         let applied = server.server().applied();
         let mut is_awaited = false;
@@ -209,12 +228,6 @@ impl Driver {
         let duration = self.engine.clock.now().saturating_sub(began);
         self.longest_execution = self.longest_execution.max(duration);
         ExecutionResults { reads, writes, applied, is_awaited }
-    }
-
-    fn toggle_watchdog(&self) {
-        if let Some(watchdog) = &self.watchdog {
-            watchdog.toggle();
-        }
     }
 
     /// Gives the results of [`work`](Self::work) to the server, which logs them.
@@ -240,8 +253,8 @@ impl Driver {
         self.reclaimer.advance(server, cx);
         self.has_execution = server.server().has_execution();
         self.applied = server.server().applied();
-        if self.sentinel_port.is_some() {
-            self.serve_sentinel_port(server, cx);
+        if let Some(port) = &mut self.sentinel_port {
+            port.serve(server, &self.founders, cx.now);
         }
         let mut hub = self.engine.hub.borrow_mut();
         if self.shared.has_groups() {
@@ -319,6 +332,11 @@ impl Driver {
     #[inline]
     pub fn next_repeat(&mut self) -> Option<(usize, Command)> {
         self.polls.next_repeat()
+    }
+
+    /// Notes that the command of a session must not be sent again.
+    pub fn on_withdrawn(&mut self, session: usize) {
+        self.polls.on_withdrawn(session);
     }
 
     /// Notes that the client of a session has left.

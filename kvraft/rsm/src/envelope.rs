@@ -78,6 +78,17 @@ impl Envelope {
     /// A command and a response that never leave their server: see the store's `group/pin.rs`.
     pub const PIN: u32 = 9;
 
+    /// A message in which a leader asks a gateway which requests it still wants: see
+    /// `server/roll_call.rs`. It needs no level.
+    pub const ROLL_CALL: u32 = 10;
+
+    /// The message that answers it.
+    pub const WANTED: u32 = 11;
+
+    /// A command that withdraws an earlier request of a link between groups, and never reaches a
+    /// leader. It needs no level.
+    pub const WITHDRAWAL: u32 = 12;
+
     /// A command that says where the units of its request end: see `units.rs` of `kvraft-redis`. It
     /// needs no level.
     pub const UNITS: u32 = 13;

@@ -9,7 +9,7 @@ use super::{ClientId, Request, Seq, Service};
 use labrpc::{Instant, NodeId};
 use raft::Index;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 use std::time::Duration;
 
@@ -114,7 +114,7 @@ pub enum Arrival<T> {
 ///    applied yet.
 /// 2. A kept request is in exactly one state, however often it arrives. It leaves only through a
 ///    method of this type, which hands it on unless it has waited for [`MAX_WAIT`].
-/// 3. Requests are held only behind a barrier or a full window.
+/// 3. Requests are held only behind a barrier or a full window, or for a roll call.
 /// 4. Confirmed reads are in the order of their indexes.
 ///
 /// Recordings contain the first two fields without their names, and begin only while no request is
@@ -279,6 +279,39 @@ impl<S: Service> Requests<S> {
         let all = writes.into_iter().chain(held).chain(reads).chain(turns.into_requests());
         let all = all.map(|it| it.with_op(()).0).chain(proposal.map(|it| it.kept));
         all.map(move |it| Kept { copies: copies[&it.id()], ..it })
+    }
+
+    /// Returns the senders of the requests that are held, or wait for an execution.
+    pub fn gateways(&self) -> BTreeSet<NodeId> {
+        let reads = self.reads.iter().map(|(_, read)| read);
+        self.held.iter().chain(&self.writes).chain(reads).map(|it| it.node).collect()
+    }
+
+    /// Removes and returns such requests of one gateway, and its other reads, unless it wants them.
+    pub fn take_unwanted(
+        &mut self,
+        from: NodeId,
+        wanted: &BTreeSet<RequestId>,
+        now: Instant,
+    ) -> Vec<Kept<()>> {
+        let mut unwanted = Vec::new();
+        // A read that is confirming can have a copy at a turn, which keeps its count.
+        let at_turns: BTreeSet<_> = self.turns.requests().map(Kept::id).collect();
+        let mut stays = |node, id @ (client, seq): RequestId| {
+            let stays = node != from || wanted.contains(&id) || at_turns.contains(&id);
+            if !stays {
+                let copies = self.copies.remove(&id).unwrap_or(1);
+                let request = Request { client, seq, op: () };
+                unwanted.push(Kept { node, request, since: now, copies });
+            }
+            stays
+        };
+        self.held.retain(|it| stays(it.node, it.id()));
+        self.writes.retain(|it| stays(it.node, it.id()));
+        self.reads.retain(|(_, it)| stays(it.node, it.id()));
+        self.confirmed.retain(|(_, it)| stays(it.node, (it.client, it.seq)));
+        self.at_raft.retain_reads(|it| stays(it.node, (it.client, it.seq)));
+        unwanted
     }
 
     // ---- at a turn ---------------------------------------------------------------------------

@@ -9,6 +9,7 @@ use crate::words::{encode, is, words};
 use labgob::Bytes;
 use labrpc::{NodeId, SimTime};
 use std::collections::VecDeque;
+use std::mem;
 use std::time::Duration;
 
 /// The pause after a server has refused the connection, or the commands of a client that insists.
@@ -33,11 +34,18 @@ pub struct Client {
     pub history: Vec<Conversation>,
 }
 
+pub struct LateWrite {
+    pub stream: Stream,
+    pub sent: SimTime,
+    pub timeout: Duration,
+}
+
 struct Line {
     stream: Stream,
     is_accepted: bool,
     /// Whether a pipeline is under way.
     is_busy: bool,
+    has_retracted: bool,
     input: Vec<u8>,
     answered: usize,
     cursor: Bytes,
@@ -83,14 +91,31 @@ impl Client {
         (self.pipelines, self.wake_at) = Default::default();
     }
 
-    /// Takes the commands that a connection has sent after a time out of the history. An answer to
-    /// them, or an effect, is then a failure. Returns whether there were any.
+    /// Takes the open commands that a connection has sent after a time out of the history. An
+    /// answer to them, or an effect, is then a failure. Returns whether there were any.
     pub fn retract(&mut self, stream: Stream, after: SimTime) -> bool {
-        let (Some(line), Some(conversation)) = (&self.line, self.history.last_mut()) else {
+        let (Some(line), Some(conversation)) = (&mut self.line, self.history.last_mut()) else {
             return false;
         };
-        line.stream == stream
-            && conversation.requests.extract_if(.., |it| it.sent > after).count() > 0
+        let has_any = line.stream == stream
+            && conversation.requests.extract_if(line.answered.., |it| it.sent > after).count() > 0;
+        line.has_retracted |= has_any;
+        has_any
+    }
+
+    /// Returns the write that it has sent to give it up, if it still waits for that.
+    pub fn late_write(&self) -> Option<LateWrite> {
+        let (_, request) = self.unanswered()?;
+        let timeout_ms = match self.pipelines.front()?.ending? {
+            Ending::HalfClose => 0,
+            Ending::HalfCloseAfterMs(ms) | Ending::LeaveAfterMs(ms) => ms,
+        };
+        let (stream, timeout) = (self.line.as_ref()?.stream, Duration::from_millis(timeout_ms));
+        is(request.words.last()?, "late").then_some(LateWrite {
+            stream,
+            sent: request.sent,
+            timeout,
+        })
     }
 
     fn half_close(&mut self, now: SimTime, wires: &mut Wires) {
@@ -125,8 +150,15 @@ impl Client {
         let (opener, server) = (Host::Client(self.number), servers[self.server % servers.len()]);
         let stream = Stream { opener, server, number: self.connections };
         let (is_accepted, is_busy, input, answered) = Default::default();
-        self.line =
-            Some(Line { stream, is_accepted, is_busy, input, answered, cursor: "0".into() });
+        self.line = Some(Line {
+            stream,
+            is_accepted,
+            is_busy,
+            has_retracted: false,
+            input,
+            answered,
+            cursor: "0".into(),
+        });
         wires.send(now, stream.request(Content::Open));
     }
 
@@ -240,6 +272,10 @@ impl Client {
                 continue;
             }
             let request = conversation.requests.get_mut(line.answered);
+            // A leader whose disks are full refuses a retracted write when it arrives.
+            if request.is_none() && reply.is_error("OOM") && mem::take(&mut line.has_retracted) {
+                continue;
+            }
             let request = request.ok_or_else(|| format!("{reply} answers no command"))?;
             match &reply {
                 Reply::Bulk(name) if is(&request.words[0], "SESSION") => {

@@ -18,6 +18,7 @@ use runtime::{Frontend, Phase, Status};
 use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -242,6 +243,14 @@ impl Node {
         matches!(self.machine.pace.stall, Some(Stall::Script { .. }))
     }
 
+    /// Returns when the running script has begun, and when it will end.
+    pub fn script_time(&self) -> Option<Range<SimTime>> {
+        let Some(Stall::Script { until }) = self.machine.pace.stall else { return None };
+        let end = until.since(Instant::ZERO);
+        let start = end.checked_sub(Duration::from_millis(self.machine.limits.script_ms?))?;
+        Some(SimTime::ZERO + start..SimTime::ZERO + end)
+    }
+
     /// Returns what the server has sent. Call this only when its writes are durable.
     pub fn take_packets(&self) -> Vec<Packet> {
         self.connections.take_packets()
@@ -274,12 +283,14 @@ impl Node {
             match stall {
                 Stall::Script { until } if cx.now >= until => {
                     self.machine.pace.stall = None;
+                    self.maybe_recover(cx);
                     self.take_steps(cx, true);
                 }
                 Stall::Sync { until, .. }
                     if cx.now >= until && self.machine.capacity.has_stored(cx.disk) =>
                 {
                     self.machine.pace.stall = None;
+                    self.maybe_recover(cx);
                 }
                 _ => return,
             }
@@ -291,7 +302,7 @@ impl Node {
     fn turn(&mut self, cx: &mut Cx<'_>) {
         self.machine.capacity.snapshot = self.snapshot_bytes();
         self.machine.pace.begin_turn(cx);
-        self.maybe_thaw(cx);
+        self.maybe_recover(cx);
         let Self { server, frontend, machine, .. } = self;
         for event in self.inbox.drain(..) {
             match event {
@@ -306,7 +317,9 @@ impl Node {
                     extension(&mut **frontend).on_sync(None);
                     machine.step_of(server, cx, Process::on_synced);
                 }
-                Event::Packets(packets) => self.connections.on_packets(&mut **frontend, packets),
+                Event::Packets(packets) => {
+                    self.connections.on_packets(&mut **frontend, packets, cx.now)
+                }
             }
         }
         self.touched = self.connections.read(&mut **frontend);
@@ -314,18 +327,21 @@ impl Node {
         self.take_steps(cx, false);
     }
 
-    /// Does what the runtime does first after a freeze.
-    fn maybe_thaw(&mut self, cx: &mut Cx<'_>) {
+    /// Does what the runtime does first after a stall.
+    fn maybe_recover(&mut self, cx: &mut Cx<'_>) {
         let Self { server, frontend, machine, status, connections, inbox, .. } = self;
-        let Some(freeze) = machine.pace.freezes.take(cx.now) else { return };
-        cx.note("thaws", format_args!("after {:?}", freeze.0));
+        let Some(mut stall) = machine.pace.take_stall(cx.now) else { return };
+        cx.note("has stalled", format_args!("and was frozen for {:?}", stall.frozen_for));
         for event in inbox {
             if let Event::Packets(packets) = event {
-                connections.on_packets(&mut **frontend, mem::take(packets));
+                connections.on_packets(&mut **frontend, mem::take(packets), cx.now);
             }
         }
-        connections.on_thaw(&mut **frontend, freeze);
-        machine.step_of(server, cx, |server, cx| freeze.end(&mut **frontend, server, cx, status));
+        stall.full = connections.on_stall(cx.now);
+        machine.step_of(server, cx, |server, cx| {
+            extension(&mut **frontend).on_stall(server, cx.now, &stall);
+            frontend.advance(server, cx, status);
+        });
     }
 
     /// Takes the steps of a turn, and ends it unless a slow script begins.
@@ -339,7 +355,7 @@ impl Node {
                 let is_odd = cx.now.since(Instant::ZERO).as_millis() % 2 == 1;
                 let mut killer = Killer { is_awake: is_odd && machine.limits.script_ms.is_some() };
                 let work = |cx: &mut Cx<'_>| {
-                    let work = Work { now: cx.now, disk: &*cx.disk };
+                    let work = Work { me: cx.me, now: cx.now, disk: &*cx.disk };
                     extension(&mut **frontend).work(server, work, &mut killer)
                 };
                 if !has_worked && machine.step(cx, work) {
@@ -370,7 +386,7 @@ impl Node {
 
     fn end_turn(&mut self, cx: &mut Cx<'_>) {
         let Self { server, frontend, machine, .. } = self;
-        self.connections.write(&mut **frontend, mem::take(&mut self.touched));
+        self.connections.write(&mut **frontend, mem::take(&mut self.touched), cx);
         self.status.last_sent = Some(cx.now);
         self.next_turn = cx.now + TURN;
         if !machine.limits.has_long_steps() {
