@@ -125,13 +125,16 @@ fn main() -> ExitCode {
 /// Returns the arguments, and those that are in a file or in environment variables.
 fn arguments() -> Result<Vec<OsString>, String> {
     let arguments: Vec<_> = std::env::args_os().collect();
+    let names_cluster = arguments.iter().any(|it| it.to_string_lossy().starts_with("--cluster"));
     match arguments.get(1).and_then(|command| command.to_str()) {
         Some("serve") => with_config_file(arguments),
         Some("start") => serve::Start::with_config_file(arguments),
         Some(
             "status" | "backup" | "add" | "remove" | "shrink" | "lead" | "join" | "leave" | "move"
-            | "balance" | "import" | "export" | "restore" | "certificates",
+            | "balance" | "import" | "export" | "restore",
         ) => Ok(Access::with_variables(arguments)),
+        // Only a renewal logs in. A new cluster has the variables before it has their files.
+        Some("certificates") if names_cluster => Ok(Access::with_variables(arguments)),
         _ => Ok(arguments),
     }
 }

@@ -1,8 +1,9 @@
 //! Options as people type them, and settings that are probably mistakes.
 
 use crate::groups::expect_soon;
-use crate::machine::{KillOnDrop, Machine, start_new, stop};
+use crate::machine::{KillOnDrop, Machine, program, start_new, stop};
 use std::fs;
+use support::deadline;
 
 #[test]
 fn limits_of_databases_can_be_written_in_several_ways() {
@@ -48,4 +49,21 @@ fn a_password_file_can_come_from_powershell() {
     let _server =
         KillOnDrop(machine.start_alone(1, &["--password-file", &machine.path("password")]));
     expect_soon(machine.port(1), "AUTH secret", "OK");
+}
+
+/// The Compose file makes its certificates with the variables of its servers.
+#[test]
+fn only_a_renewal_of_certificates_uses_the_variables_for_a_login() {
+    let machine = Machine::new();
+    let renewal = format!("--cluster={}", machine.address(1));
+    for (at, option) in ["--servers=1", "--peers=localhost:1", &renewal].into_iter().enumerate() {
+        let mut command = program();
+        command.args(["certificates", option, "--out", &machine.path(at)]);
+        command.env("KVRAFT_CERTIFICATES", machine.path("not-yet"));
+        command.env("KVRAFT_PASSWORD_FILE", machine.path("not-yet"));
+        let output = deadline::output(&mut command);
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.success(), option != renewal, "{errors}");
+        assert_eq!(errors.contains("not-yet"), option == renewal, "{errors}");
+    }
 }
