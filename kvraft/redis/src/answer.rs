@@ -28,9 +28,6 @@ pub(crate) const RANDOM_PAGE: u32 = 32;
 
 const TOO_MANY_KEYS: &str = "ERR too many keys match: use SCAN, which returns them in pages";
 
-const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are nearly full, or too \
-    slow for so many writes, or too small for this command. Make room on them, write less, or \
-    delete keys, at most 2 MiB in one command";
 const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys \
     to make room, or start the servers with a higher limit";
 
@@ -265,7 +262,7 @@ impl Answer {
                 writer.output.extend_from_slice(reply);
             }
             Response::Failed(Failure::Full) => writer.error(STORE_FULL),
-            Response::Failed(Failure::NoRoom) => writer.error(DISK_FULL),
+            Response::Failed(Failure::NoRoom) => writer.error(ErrorReply::DiskFull.text()),
             other => write_response(other, writer),
         }
     }
@@ -471,7 +468,7 @@ pub(crate) fn describe(failure: Failure, shared: &Shared) -> String {
             Some(quota) => quota.refusal(),
             None => STORE_FULL.into(),
         },
-        Failure::NoRoom => DISK_FULL.into(),
+        Failure::NoRoom => ErrorReply::DiskFull.text().into(),
         Failure::Nested => UNEXPECTED.into(),
     }
 }

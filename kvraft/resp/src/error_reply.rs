@@ -112,6 +112,10 @@ error_replies! {
     /// A long command has arrived while all clients together have sent too much.
     Crowded = "OOM command not allowed: the clients of this server have sent too much at a time. \
         Repeat the command later, or at another server",
+    /// The disks lack the space for a write, perhaps only until the next snapshot.
+    DiskFull = "OOM command not allowed: the disks of the servers are nearly full, or too slow for \
+        so many writes, or too small for this command. Make room on them, write less, or delete \
+        keys, at most 2 MiB in one command",
     /// The cluster has removed the server.
     Removed = "ERR this server has been removed from its cluster",
     /// `ONCE` has a read. Takes its name.
@@ -184,6 +188,7 @@ const BEGINNINGS: &[(&str, ErrorReply)] = &[
     ("ERR the store has just got groups", ErrorReply::KeysOutdated),
     ("ERR max number of clients", ErrorReply::TooManyClients),
     ("OOM command not allowed: the clients", ErrorReply::Crowded),
+    ("OOM command not allowed: the disks", ErrorReply::DiskFull),
     ("ERR ONCE is only for writes", ErrorReply::OnceForRead),
     ("ERR with groups,", ErrorReply::OnceAcrossGroups),
     ("NOPERM", ErrorReply::Denied),

@@ -69,6 +69,10 @@ const ERRORS: &[(ErrorReply, Verdict, &str)] = &[
     (ErrorReply::Crowded, Verdict::NotNow,
         "OOM command not allowed: the clients of this server have sent too much at a time. Repeat \
          the command later, or at another server"),
+    (ErrorReply::DiskFull, Verdict::Refused,
+        "OOM command not allowed: the disks of the servers are nearly full, or too slow for so \
+         many writes, or too small for this command. Make room on them, write less, or delete \
+         keys, at most 2 MiB in one command"),
     (ErrorReply::Removed, Verdict::NotNow,
         "ERR this server has been removed from its cluster"),
     (ErrorReply::OnceForRead, Verdict::NoSession,

@@ -124,7 +124,8 @@ impl Link {
     /// Pauses and returns true if a write, first sent at `start`, should wait for the disks. A copy
     /// can outrun the snapshots, and deleted keys leave the disks only with the next one.
     pub fn pauses_for_disks(&self, reply: &Reply, start: Instant) -> bool {
-        let waits = reply.lacks_disk_space() && start.elapsed() <= self.wait;
+        let waits =
+            reply.known_error() == Some(ErrorReply::DiskFull) && start.elapsed() <= self.wait;
         if waits {
             std::thread::sleep(PAUSE);
         }

@@ -74,11 +74,6 @@ impl Reply {
         self.known_error().is_some_and(ErrorReply::needs_login)
     }
 
-    /// Returns whether the cluster has refused a write until its next snapshot makes room.
-    pub fn lacks_disk_space(&self) -> bool {
-        self.error().is_some_and(|it| it.starts_with("OOM command not allowed: the disks"))
-    }
-
     pub fn is_denied(&self) -> bool {
         self.known_error().is_some_and(ErrorReply::is_denied)
     }
