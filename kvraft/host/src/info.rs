@@ -443,6 +443,7 @@ impl<S: Service> NodeView<'_, S> {
         data.chain([
             metric("log_bytes", Gauge, self.disk.raft_state_bytes(), "Size of the log since the latest snapshot."),
             metric("disk_bytes", Gauge, disk_bytes, "Size of the data folder."),
+            metric("disk_free_bytes", Gauge, self.disk.free_bytes(), "Free space on the disk of the data folder."),
             metric("disk_has_room", Gauge, u64::from(*has_room), "0 while the disk is nearly full."),
             metric("disk_hangs", Gauge, u64::from(self.figures.has_hanging_disk), "1 while a sync takes more than two election timeouts."),
             metric("snapshot_index", Gauge, up_to, "Last entry that the saved state covers."),
