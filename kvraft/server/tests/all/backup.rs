@@ -8,6 +8,8 @@ mod folders;
 mod limits;
 #[cfg(feature = "types")]
 mod one_database;
+#[cfg(feature = "types")]
+mod relayed;
 mod schedule;
 mod strangers;
 

@@ -23,7 +23,7 @@ struct Server {
     address: String,
     info: Info,
     max_value: Option<usize>,
-    /// Only an admin may ask for it, but all users see a disk that is nearly full.
+    /// 0 if the disk is nearly full.
     free_disk: Option<u64>,
 }
 
@@ -38,9 +38,14 @@ impl Server {
             return None;
         }
         let address = server.server;
-        let sizes = finish(kvraft_groups::internal::sizes(admin, slice::from_ref(&address), None));
-        let is_full = number(&info, "disk_has_room") == Some(0);
-        let free_disk = if is_full { Some(0) } else { sizes.map(|it| it.free_bytes) };
+        let mut free_disk = number(&info, "disk_free_bytes");
+        if number(&info, "disk_has_room") == Some(0) {
+            free_disk = Some(0);
+        } else if free_disk.is_none() {
+            // Versions up to 0.6.0 tell it only to an admin.
+            let sizes = kvraft_groups::internal::sizes(admin, slice::from_ref(&address), None);
+            free_disk = finish(sizes).map(|it| it.free_bytes);
+        }
         Some(Self { address, info, max_value: max_value(&replies[1]), free_disk })
     }
 }
@@ -91,9 +96,9 @@ impl Group {
         self.servers.iter().filter_map(|it| it.max_value).min().unwrap_or(usize::MAX)
     }
 
-    /// Returns how much it has of a database. Version 0.5.0 doesn't tell, so that counts as 0.
-    pub fn size_of(&self, database: u32) -> u64 {
-        self.latest().and_then(|it| part(it, &format!("database{database}"), "bytes")).unwrap_or(0)
+    /// Returns how much it has of a database. Version 0.5.0 doesn't tell.
+    pub fn size_of(&self, database: u32) -> Option<u64> {
+        part(self.latest()?, &format!("database{database}"), "bytes")
     }
 
     /// Checks `--max-data` and the disks, for `added` bytes that arrive after `deleted` bytes have
@@ -158,7 +163,7 @@ impl Capacity {
                 if let Some(server) = Server::ask(address, access, &mut admin)
                     && is_same_cluster(&server.info, &target.info)
                 {
-                    by_id.insert(number(&server.info, "server_id"), server);
+                    by_id.entry(number(&server.info, "server_id")).or_insert(server);
                 }
             }
             return Ok(Self::of_cluster(by_id.into_values().collect()));
@@ -195,10 +200,10 @@ impl Capacity {
         let limit_at = |info: &Info| part(info, &field, "limit");
         let (used, limit) = match self.owner(database).filter(|it| it.answers()) {
             Some(group) => (group.size_of(database), group.infos().filter_map(limit_at).min()),
-            None => (part(&target.info, &field, "bytes").unwrap_or(0), limit_at(&target.info)),
+            None => (part(&target.info, &field, "bytes"), limit_at(&target.info)),
         };
         let Some(limit) = limit else { return Ok(()) };
-        let size = used.saturating_sub(deleted).saturating_add(added);
+        let size = used.unwrap_or(0).saturating_sub(deleted).saturating_add(added);
         if size > limit {
             return Err(format!(
                 "database {database} would have {size} bytes: raise its --database-limit from \

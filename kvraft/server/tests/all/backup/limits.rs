@@ -1,7 +1,7 @@
 //! Restores and moves into a group with limits: all keys arrive, or nothing changes.
 
 use crate::groups::expect_soon;
-use crate::machine::{DEFAULT_LOG_LIMIT, KillOnDrop, Machine, fails, succeeds};
+use crate::machine::{DEFAULT_LOG_LIMIT, KillOnDrop, Machine, fails, run, succeeds};
 
 impl Machine {
     /// Starts two clusters. Only the second has these options.
@@ -114,7 +114,7 @@ fn no_command_moves_a_database_to_a_limit_that_it_exceeds() {
 }
 
 #[test]
-fn a_user_who_cannot_see_the_disks_replaces_a_database_only_if_it_does_not_grow() {
+fn a_writer_sees_the_disks_and_replaces_a_database_with_a_larger_one() {
     let machine = Machine::new();
     let [users, admin, writer, file] = ["users", "a", "w", "file"].map(|it| machine.path(it));
     let text = "[a]\npassword = 'a'\nrole = 'admin'\n[w]\npassword = 'w'\nrole = 'write'";
@@ -128,8 +128,7 @@ fn a_user_who_cannot_see_the_disks_replaces_a_database_only_if_it_does_not_grow(
     client.expect(&[("AUTH w", "OK"), ("MSET a 1 b 2", "OK")]);
     succeeds(&format!("backup {file} {address} --password-file {admin}"), "");
     let restore = format!("restore {file} --cluster {address} --database 0 --replace");
-    succeeds(&format!("{restore} --password-file {writer}"), "keys copied: 2");
     client.expect(&[("DEL a", "1")]);
-    fails(&format!("{restore} --password-file {writer}"), "Log in as an admin");
-    succeeds(&format!("{restore} --password-file {admin}"), "keys copied: 2");
+    let (is_success, output) = run(&format!("{restore} --password-file {writer}"));
+    assert!(is_success && output.trim() == "keys copied: 2", "{output}");
 }

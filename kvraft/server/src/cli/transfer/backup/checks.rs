@@ -3,6 +3,7 @@
 use super::share::Share;
 use crate::admin;
 use crate::client::has_groups;
+use crate::output::warn;
 use crate::transfer::Direction;
 use crate::transfer::capacity::Capacity;
 use crate::transfer::copy::Copier;
@@ -11,8 +12,8 @@ use crate::transfer::tally::Tally;
 use crate::transfer::target::Target;
 use crate::transfer::wire::command;
 use kvraft_server::access::Access;
-use kvraft_store::MAX_VALUE;
-use kvraft_store::slots::{SLOTS, slot_of_database};
+use kvraft_store::slots::{SLOTS, slot_of, slot_of_database};
+use kvraft_store::{MAX_VALUE, OVERHEAD};
 use std::collections::BTreeMap;
 
 /// `deletes` says whether the selected database has keys that the restore will delete.
@@ -38,12 +39,14 @@ pub fn check(
     for (number, added) in bytes_by_group(shares, &capacity, database, target.is_split) {
         let group = capacity.groups.get(&number).filter(|it| it.answers());
         let group = group.ok_or("some servers don't tell their limits: see 'kvraft status'")?;
-        let present = group.size_of(database.into());
+        let present = match group.size_of(database.into()) {
+            Some(bytes) => bytes,
+            None => measure_database(target, &capacity, number)?,
+        };
         group.check(added, present).map_err(|why| format!("the database {why}"))?;
         if deletes && added > present && !group.tells_disk_space() {
-            return Err(format!(
-                "{} doesn't tell its free disk space, so the keys may not fit. Log in as an admin, \
-                 or delete the present keys with FLUSHDB",
+            warn(&format!(
+                "kvraft: {} doesn't tell this user its free disk space, so that isn't checked",
                 group.name
             ));
         }
@@ -83,6 +86,30 @@ fn bytes_by_group(
     }
     sums.retain(|_, bytes| *bytes > 0);
     sums
+}
+
+/// Adds up the keys that a group has of the selected database.
+fn measure_database(target: &mut Target, capacity: &Capacity, group: u32) -> Result<u64, String> {
+    let (mut cursor, mut bytes) = (b"0".to_vec(), 0_u64);
+    loop {
+        let page = target.link.pipeline(&[command!["SCAN", cursor, "COUNT", "1000"]])?.remove(0);
+        let mut asks = Vec::new();
+        for key in page.at(1).items() {
+            if !target.is_split {
+                asks.push(command!["MEMORY", "USAGE", key]);
+            } else if *capacity.owners.get(slot_of(key.bytes())) == group {
+                bytes = bytes.saturating_add((key.bytes().len() + OVERHEAD) as u64);
+                asks.push(command!["STRLEN", key]);
+            }
+        }
+        for reply in target.link.repeat(&asks)? {
+            bytes = bytes.saturating_add(reply.number().unwrap_or(0));
+        }
+        if page.at(0).number().unwrap_or(0) == 0 {
+            return Ok(bytes);
+        }
+        cursor = page.at(0).bytes().to_vec();
+    }
 }
 
 /// Goes through the copy without its writes. Fails if a temporary server can't start, or if the
