@@ -153,11 +153,11 @@ impl Memory {
         Ok(())
     }
 
-    /// Fails if commands with this many bytes and words may make Redis evict keys.
+    /// Fails if this many more bytes and words may make Redis evict keys.
     pub fn check_write(&self, bytes: u64, words: u64) -> Result<(), String> {
-        // The bytes are in the input, the arguments, the script and the key. A table that grows
-        // can take more still, so the export also counts the evictions.
-        if self.evicts_after(RESERVE + 4 * bytes + BYTES_PER_WORD * words) {
+        // The allocator adds up to a quarter. A table that grows can take more still, so the export
+        // also counts the evictions.
+        if self.evicts_after(RESERVE + bytes + bytes / 4 + BYTES_PER_WORD * words) {
             return Err(format!(
                 "Redis has only {} bytes free, so it may evict keys for the next ones. Raise its \
                  maxmemory",

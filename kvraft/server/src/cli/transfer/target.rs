@@ -131,11 +131,7 @@ impl Target {
     }
 
     fn receipt(&self) -> Option<String> {
-        if self.full_databases.contains(&self.report.database) {
-            None
-        } else {
-            self.receipt.clone()
-        }
+        self.receipt.clone().filter(|_| !self.full_databases.contains(&self.report.database))
     }
 
     /// Selects the database for the next keys, and finds out what it takes.
@@ -244,7 +240,10 @@ impl Target {
             return tally.flush(self.report.database, self.is_split, replaced_at);
         }
         let Batch { strings, steps, bytes, words } = mem::take(&mut self.batch);
-        self.check_memory(bytes, words)?;
+        // Lua copies its arguments, and after a long word Redis allocates a buffer for another.
+        let in_lua: usize = steps.iter().map(|it| size(&it.command)).sum();
+        let buffer = strings.iter().map(|it| size(it)).max().unwrap_or(0);
+        self.check_memory(bytes + in_lua + buffer, words)?;
         for (set, mut reply) in strings.iter().zip(self.link.repeat(&strings)?) {
             let start = Instant::now();
             while self.link.pauses_for_disks(&reply, start) {
@@ -262,7 +261,7 @@ impl Target {
         self.run_steps(&steps)
     }
 
-    /// Fails if Redis may evict keys to make room for commands of this size.
+    /// Fails if Redis may evict keys to make room for this many bytes and words.
     fn check_memory(&mut self, bytes: usize, words: usize) -> Result<(), String> {
         if self.link.direction == Direction::Import || words == 0 {
             return Ok(());
@@ -337,7 +336,8 @@ impl Target {
         if self.is_refused(&self.key) {
             return Ok(());
         }
-        self.check_memory(size(command), command.len())?;
+        // The bytes are in the argument, and again in the next buffer.
+        self.check_memory(2 * size(command), command.len())?;
         let reply = self.run_across_moves(command)?;
         if reply.code() == Some("ERR") {
             return self.on_refused(self.key.clone(), &reply);

@@ -125,12 +125,20 @@ fn the_script_of_an_export_declares_its_keys() {
 }
 
 #[test]
-fn an_export_stops_before_redis_evicts() {
+fn an_export_copies_what_fits_and_stops_before_redis_evicts() {
     let options = ["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"];
     let (machine, _redis, mut redis) = or_skip!(start_redis(&options));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
-    expect_soon(machine.port(1), "DEL nothing", "0");
-    repeat(&mut machine.client(1), 900, "'SETRANGE', i, 10000, 'x'");
-    expect(export(&machine.address(REDIS), &machine).spawn(), 1, &["Raise its maxmemory"]);
-    assert_eq!(super::metric(&mut redis, "evicted_keys"), 0);
+    expect_soon(machine.port(1), "SETRANGE large 2500000 x", "2500001");
+    expect(export(&machine.address(REDIS), &machine).spawn(), 0, &["keys copied: 1"]);
+    for (count, words) in [
+        (1, "'SETRANGE', i, 2500000, 'x'"),
+        (1, "'RPUSH', i, string.rep('x', 2500000)"),
+        (600, "'SETRANGE', i, 10000, 'x'"),
+    ] {
+        fill(&mut machine.client(1), "FLUSHDB");
+        repeat(&mut machine.client(1), count, words);
+        expect(export(&machine.address(REDIS), &machine).spawn(), 1, &["Raise its maxmemory"]);
+        assert_eq!(super::metric(&mut redis, "evicted_keys"), 0, "{words}");
+    }
 }
