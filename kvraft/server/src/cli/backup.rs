@@ -25,6 +25,7 @@ use std::io::{self, IsTerminal, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
+use time::OffsetDateTime;
 
 pub const EXIT_STATUS: &str = "\
 Exit status:
@@ -102,8 +103,7 @@ pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
         show_size(&file)?;
     }
     if let Some(series) = series {
-        let has_earlier = saved.servers.iter().any(|it| it.1.contains_key("backup_age_seconds"));
-        series.delete_old(&saved.groups, has_earlier)?;
+        series.delete_old(&saved.groups, saved.previous)?;
     }
     let lacks_data = saved.report.is_some_and(|report| !report.losses.is_empty());
     Ok(if lacks_data { ExitCode::from(LACKS_DATA) } else { ExitCode::SUCCESS })
@@ -120,6 +120,8 @@ struct Saved {
     /// For each group, the answer to `INFO` after the snapshot. An earlier answer could count keys
     /// that a flush has kept out of the backup.
     groups: Vec<Info>,
+    /// When the store was last backed up before, as far as the named servers know.
+    previous: Option<OffsetDateTime>,
     /// What the folders of stopped servers had.
     report: Option<BackupReport>,
 }
@@ -200,14 +202,16 @@ fn answering(answers: &[(String, Answer)]) -> Vec<SavedServer> {
 fn save_store(file: &mut File, servers: &Servers) -> io::Result<Saved> {
     let answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
     let saved = answering(&answers);
+    let age = saved.iter().filter_map(|it| number(&it.1, "backup_age_seconds")).min();
+    let previous = age.and_then(series::seconds_ago);
     servers.compare(saved.iter().map(|it| (&it.0, &it.1))).map_err(io::Error::other)?;
     let known: Vec<_> =
         saved.iter().filter(|it| has_groups(&it.1)).map(|it| it.0.clone()).collect();
     if !known.is_empty() {
-        return save_groups(file, &known, &servers.access);
+        return Ok(Saved { previous, ..save_groups(file, &known, &servers.access)? });
     }
     let info = save_cluster(file, servers, answers, None)?;
-    Ok(Saved { servers: saved, groups: vec![info], report: None })
+    Ok(Saved { servers: saved, groups: vec![info], previous, report: None })
 }
 
 /// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of

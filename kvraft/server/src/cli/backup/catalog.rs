@@ -56,8 +56,8 @@ pub fn read(folder: &Path) -> Result<Option<Catalog>, String> {
         Ok(catalog) => Ok(Some(catalog)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(format!(
-            "can't read {}: {error}. No old backup was deleted. If all backups there are of this \
-             store, delete that file",
+            "can't read {}: {error}. No old backup was deleted. Delete that file, and the oldest \
+             backups beyond --keep",
             file.display()
         )),
     }

@@ -35,20 +35,24 @@ impl Series {
         for file in find(folder, |name| finished_name(name).is_some_and(is_backup))? {
             delete(&file)?;
         }
-        let mut next = folder.join(name_for_now());
+        let mut next = folder.join(name_for(now()));
         if next.exists() {
             #[expect(clippy::disallowed_methods, reason = "the next second has another name")]
             std::thread::sleep(Duration::from_secs(1));
-            next = folder.join(name_for_now());
+            next = folder.join(name_for(now()));
         }
         Ok(Self { folder: folder.into(), keep, next, _lock: lock })
     }
 
     /// Deletes the oldest backups of a store, once the new one is written. `groups` describe the
-    /// store, and `has_earlier` says whether it knows of an earlier backup.
-    pub fn delete_old(self, groups: &[Info], has_earlier: bool) -> Result<(), String> {
+    /// store, and `previous` is the time of its last backup before this one.
+    pub fn delete_old(
+        self,
+        groups: &[Info],
+        previous: Option<OffsetDateTime>,
+    ) -> Result<(), String> {
         let new = Entry::of(groups);
-        let mut catalog = self.update_catalog(&new, has_earlier)?;
+        let mut catalog = self.update_catalog(&new, previous)?;
         let (mut old, mut spared, mut foreign) = (Vec::new(), Vec::new(), Vec::new());
         for file in find(&self.folder, |name| is_backup(name) || is_spared(name))? {
             match catalog.get(&stem(&file)).filter(|it| !it.ids.is_disjoint(&new.ids)) {
@@ -75,15 +79,29 @@ impl Series {
         Ok(())
     }
 
+    /// Returns whether earlier runs of this job can have left the backups in the directory. Version
+    /// 0.6.0 wrote no catalog, so there is no better sign of whose they are.
+    fn may_have_written_all(&self, previous: Option<OffsetDateTime>) -> Result<bool, String> {
+        let Some(previous) = previous else { return Ok(false) };
+        let latest = self.folder.join(name_for(previous));
+        let mut files = find(&self.folder, is_backup)?;
+        files.retain(|file| *file != self.next);
+        Ok(files.len() <= self.keep && files.iter().all(|file| *file <= latest))
+    }
+
     /// Adds the new backup to the catalog, and drops the files that are gone.
-    fn update_catalog(&self, new: &Entry, has_earlier: bool) -> Result<Catalog, String> {
+    fn update_catalog(
+        &self,
+        new: &Entry,
+        previous: Option<OffsetDateTime>,
+    ) -> Result<Catalog, String> {
         let known = catalog::read(&self.folder)?;
-        // Version 0.6.0 wrote no catalog. Its series goes on, unless this store can't have made it.
-        let adopts = known.is_none() && has_earlier;
+        let adopts = known.is_none() && self.may_have_written_all(previous)?;
         let (mut known, mut catalog) = (known.unwrap_or_default(), Catalog::new());
         known.insert(stem(&self.next), new.clone());
         for file in find(&self.folder, |name| is_backup(name) || is_spared(name))? {
             let size = size_of(&file)?;
+            // An empty file is of no use to any store.
             let mut entry = match known.get(&stem(&file)) {
                 Some(entry) => entry.clone(),
                 None if adopts || size == 0 => Entry { ids: new.ids.clone(), ..Entry::default() },
@@ -102,8 +120,8 @@ impl Series {
     /// Deletes a backup, unless it may be the last from before a wrong flush: the next one has less
     /// than half of it, or of one of its databases.
     ///
-    /// Such a file gets another name. It stays until a later file is spared for the same sizes, and
-    /// has at least half of each. So a queue that drains every day doesn't fill the disk.
+    /// Such a file gets another name. It stays until each size that shrank has shrunk again, from
+    /// at least half as much. So queues that drain every day don't fill the disk.
     fn retire(
         &self,
         file: &Path,
@@ -126,15 +144,22 @@ impl Series {
             renamed.display(),
             next_sizes.get(unit).unwrap_or(&0)
         ));
-        for earlier in std::mem::replace(spared, vec![renamed]) {
-            if shrunk_sizes(&catalog[&stem(&earlier)].shrunk, &shrunk).is_empty() {
-                delete(&earlier)?;
-            } else {
-                spared.push(earlier);
-            }
-        }
-        Ok(())
+        spared.push(renamed);
+        delete_superseded(spared, catalog)
     }
+}
+
+/// Deletes each spared backup if later ones have at least half of each size that it was spared for.
+fn delete_superseded(spared: &mut Vec<PathBuf>, catalog: &Catalog) -> Result<(), String> {
+    let mut later = Sizes::new();
+    for place in (0..spared.len()).rev() {
+        let sizes = shrunk_sizes(&catalog[&stem(&spared[place])].shrunk, &later);
+        if sizes.is_empty() {
+            delete(&spared.remove(place))?;
+        }
+        later.extend(sizes);
+    }
+    Ok(())
 }
 
 /// Returns the sizes of which `later` has less than half.
@@ -159,11 +184,18 @@ fn size_of(file: &Path) -> Result<u64, String> {
     size.map_err(|error| format!("can't read {}: {error}", file.display()))
 }
 
-fn name_for_now() -> String {
+fn now() -> OffsetDateTime {
     #[expect(clippy::disallowed_types, reason = "the name tells the time of day")]
     let since_1970 = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let now = OffsetDateTime::UNIX_EPOCH + since_1970;
-    let ((year, month, day), (hour, minute, second)) = (now.to_calendar_date(), now.to_hms());
+    OffsetDateTime::UNIX_EPOCH + since_1970
+}
+
+pub fn seconds_ago(seconds: u64) -> Option<OffsetDateTime> {
+    now().checked_sub(time::Duration::seconds(seconds.try_into().ok()?))
+}
+
+fn name_for(time: OffsetDateTime) -> String {
+    let ((year, month, day), (hour, minute, second)) = (time.to_calendar_date(), time.to_hms());
     let month = u8::from(month);
     format!("kvraft-{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z.backup")
 }

@@ -193,14 +193,40 @@ fn a_series_deletes_only_the_backups_of_its_own_store() {
 }
 
 #[test]
-fn a_series_without_a_catalog_goes_on_only_for_a_store_that_has_had_backups() {
+fn a_series_without_a_catalog_goes_on_only_if_this_job_can_have_written_it() {
     let (machine, _, server) = start_new(&[]);
-    for (name, count) in [("new", 2), ("upgraded", 1)] {
+    for (name, years, count) in [
+        ("never-backed-up", &[2001][..], 2),
+        ("upgraded", &[2001], 1),
+        ("newer-than-the-last-backup", &[2999], 2),
+        ("more-than-it-keeps", &[2001, 2002], 3),
+    ] {
         let folder = machine.path(name);
         fs::create_dir(&folder).unwrap();
-        fs::write(format!("{folder}/kvraft-20010101T000000Z.backup"), "old").unwrap();
+        for year in years {
+            fs::write(format!("{folder}/kvraft-{year}0101T000000Z.backup"), "old").unwrap();
+        }
         succeeds(&format!("backup {folder} --keep 1 {}", machine.address(1)), "");
         assert_eq!(names_in(&folder).len(), count, "{name}");
     }
+    stop(server);
+}
+
+#[test]
+#[cfg(feature = "types")]
+fn queues_that_drain_together_and_then_alone_keep_one_backup_each() {
+    let (machine, _, server) = start_new(&[]);
+    let (folder, mut client) = (machine.path("series"), machine.client(1));
+    client.expect(&[("SETRANGE a 100000 x", "100001")]);
+    for databases_with_jobs in [&[1, 2][..], &[], &[1], &[2], &[]] {
+        for database in [1, 2] {
+            client.expect(&[(&format!("SELECT {database}"), "OK"), ("FLUSHDB", "OK")]);
+            if databases_with_jobs.contains(&database) {
+                client.expect(&[("RPUSH jobs a", "1")]);
+            }
+        }
+        succeeds(&format!("backup {folder} --keep 1 {}", machine.address(1)), "");
+    }
+    assert_eq!(names_in(&folder).len(), 3);
     stop(server);
 }
