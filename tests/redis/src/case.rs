@@ -171,6 +171,13 @@ pub struct Quota {
     pub evicts: Evicts,
 }
 
+impl Quota {
+    /// Returns the limit at a server.
+    pub fn bytes_at(&self, server: NodeId) -> Option<usize> {
+        self.bytes[server.index() % self.bytes.len()]
+    }
+}
+
 /// The keys that a database may lose.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -184,13 +191,13 @@ pub enum Evicts {
 impl Limits {
     /// Returns the `--database-limit` of a server.
     pub fn database_limit(&self, server: NodeId) -> Option<DatabaseLimit> {
-        let Quota { database, bytes, evicts } = self.quota?;
+        let quota @ Quota { database, evicts, .. } = self.quota?;
         let policy = match evicts {
             Evicts::Nothing => Policy::NoEviction,
             Evicts::AllKeys => Policy::AllKeysLru,
             Evicts::Volatile => Policy::VolatileLru,
         };
-        Some(DatabaseLimit { database, bytes: bytes[server.index() % bytes.len()]?, policy })
+        Some(DatabaseLimit { database, bytes: quota.bytes_at(server)?, policy })
     }
 
     /// Returns the sizes above which commands are large.

@@ -7,6 +7,7 @@ mod client;
 mod combined;
 mod cpu;
 mod disk;
+mod gauges;
 mod killer;
 mod pace;
 mod sampling;
@@ -29,6 +30,7 @@ use admin::Operator;
 use clerks::Clerks;
 use client::Client;
 use disk::Capacity;
+use gauges::Gauges;
 use labrpc::{Disk, Fault, NodeId, Persister, SimTime, Trace, World};
 use sampling::Samples;
 use server::Node;
@@ -53,6 +55,7 @@ pub struct Run {
     /// The notes of the servers, and what has happened to connections.
     pub notes: Vec<(&'static str, u64)>,
     pub pairs: Pairs,
+    pub gauges: Gauges,
     pub trace: String,
     pub result: Result<(), Failure>,
 }
@@ -77,6 +80,7 @@ struct Cluster<'a> {
     is_calm: bool,
     settled: Option<SimTime>,
     samples: Samples,
+    gauges: Gauges,
 }
 
 pub fn run(case: &Case, trace: Trace) -> Run {
@@ -84,7 +88,7 @@ pub fn run(case: &Case, trace: Trace) -> Run {
     let phases =
         || cluster.start().and_then(|()| cluster.suffer()).and_then(|()| cluster.recover());
     let result = Failure::of_panic(phases).flatten();
-    let Cluster { world, mut wires, clients, settled, samples, .. } = cluster;
+    let Cluster { world, mut wires, clients, settled, samples, gauges, .. } = cluster;
     if let copies @ 1.. = world.totals().copies {
         wires.notes.insert(clerks::events::REPEATED_WITHIN, copies);
     }
@@ -95,6 +99,7 @@ pub fn run(case: &Case, trace: Trace) -> Run {
         fingerprint: world.fingerprint(),
         notes: world.notes().chain(wires.notes).collect(),
         pairs: samples.pairs,
+        gauges,
         trace: world.trace().to_string(),
         result,
     }
@@ -129,6 +134,7 @@ impl<'a> Cluster<'a> {
             is_calm: case.is_quiet(),
             settled: None,
             samples: Samples::default(),
+            gauges: Gauges::default(),
         }
     }
 
@@ -281,6 +287,9 @@ impl<'a> Cluster<'a> {
             self.operator.on_wakeup(now, &mut self.wires);
         }
         self.exchange()?;
+        if self.case.limits.quota.is_some() || self.case.limits.max_data.is_some() {
+            self.gauges.read(&self.world, self.case.servers.into());
+        }
         if self.wires.has_faults && self.case.limits.has_long_steps() {
             self.maybe_sample();
         }

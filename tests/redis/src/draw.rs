@@ -6,12 +6,11 @@ mod combined;
 mod commands;
 mod freezes;
 mod large;
+mod limits;
 mod moves;
 mod types;
 
-use crate::case::{
-    Case, Change, ClerkOptions, Ending, Evicts, Kind, Layout, Limits, Pipeline, Quota, Streams,
-};
+use crate::case::{Case, Change, ClerkOptions, Ending, Kind, Layout, Limits, Pipeline, Streams};
 use crate::words::{KEYS, words};
 use commands::Commands;
 use kvraft::slots::slot_of;
@@ -73,7 +72,7 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
     match kind {
         Kind::Strings => {}
         Kind::Clerks => return clerks::draw(rng, seed),
-        Kind::Eviction => return with_quota(rng, seed),
+        Kind::Eviction => return limits::draw(rng, seed),
         Kind::Types => return with_types(rng, case, is_quiet),
         Kind::Moves => return moves::fill(rng, case, is_quiet),
         Kind::Combined => return combined::fill(rng, case),
@@ -105,21 +104,6 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
     } else {
         case.clients = clients(rng, &case, if has_stragglers { 3 } else { 1 + seed % 4 });
     }
-    case
-}
-
-fn with_quota(rng: &mut Rng, seed: u64) -> Case {
-    let kinds = [Kind::Strings, Kind::Types, Kind::Types, Kind::Moves, Kind::Combined];
-    let mut case = without_freeze(seed, pick(rng, &kinds));
-    let usual = rng.between(140..if case.has_types { 700 } else { 300 }) as usize;
-    let mut bytes = [Some(usual); 3];
-    if rng.chance(1, 3) {
-        bytes = bytes.map(|it| pick(rng, &[it, Some(2 * usual), None]));
-    }
-    let evicts = pick(rng, &[Evicts::Nothing, Evicts::AllKeys, Evicts::AllKeys, Evicts::Volatile]);
-    // The model tries each set of evicted keys, and a large case can have hundreds of keys.
-    let evicts = if seed % LARGE_EVERY == LARGE_EVERY - 1 { Evicts::Nothing } else { evicts };
-    case.limits.quota = Some(Quota { database: case.database_of(0), bytes, evicts });
     case
 }
 

@@ -83,8 +83,14 @@ const WITH_MOVES: &[&str] = &[
 ];
 
 /// The notes that combined cases must reach.
-const COMBINED: &[&str] =
-    &["abandons pieces", "database is copied", "hands over", "makes way", "waits for a sync"];
+const COMBINED: &[&str] = &[
+    "abandons pieces",
+    "database is copied",
+    "evicts keys",
+    "hands over",
+    "makes way",
+    "waits for a sync",
+];
 
 /// What cases with a limited database must reach.
 const WITH_EVICTION: &[&str] =

@@ -41,6 +41,22 @@ pub struct Answer {
     pub messages: Vec<(SimTime, Words)>,
 }
 
+impl Conversation {
+    /// Iterates backwards over the commands, each with the time until which it may take effect.
+    /// `end` is the end of the run.
+    pub fn with_ends(&self, end: SimTime) -> impl Iterator<Item = (&Request, SimTime)> {
+        let mut ended = end;
+        self.requests.iter().rev().map(move |request| {
+            match &request.answer {
+                Some(Answer { reply: Reply::Status(status), .. }) if status == "QUEUED" => {}
+                Some(Answer { reply, at, .. }) if !reply.is_error("UNKNOWN") => ended = *at,
+                _ => ended = end,
+            }
+            (request, ended)
+        })
+    }
+}
+
 impl Request {
     pub fn reply(&self) -> Option<&Reply> {
         self.answer.as_ref().map(|answer| &answer.reply)

@@ -8,22 +8,26 @@
 mod collections;
 mod expiry;
 mod keys;
+mod limits;
 pub mod lua;
 pub mod messages;
 mod scripts;
+mod sizes;
 mod strings;
 mod table;
 
 pub use collections::{ORPHANED, TYPED};
 pub use keys::matches;
+pub use limits::{LastUse, Limit};
 pub use scripts::{RELEASE_TEXT, SCRIPTS};
 pub use table::{COMMANDS, Effect, Keys, Spec, Split};
 
-use crate::case::Evicts;
 use crate::reply::Reply;
 use crate::words::{show, show_all};
 use expiry::{Deadline, Expiry};
 use labgob::Bytes;
+use limits::{Database, Writes};
+use sizes::Size;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -65,6 +69,8 @@ struct Entry {
     kind: &'static str,
     value: Bytes,
     deadline: Option<Deadline>,
+    /// Zero in a database without a limit.
+    size: Size,
 }
 
 /// What happens at one moment.
@@ -75,6 +81,8 @@ pub enum Action {
     Prevented(Vec<Mark>),
     /// Commands that are done because none of these keys has changed.
     Commands(Vec<Mark>, Vec<Step>),
+    /// Commands that get `OOM`, because they would exceed the limit of their database.
+    Refused(Vec<Step>),
 }
 
 /// A command, and what the client knows of its answer.
@@ -94,11 +102,10 @@ pub struct Span {
     pub to: i64,
     /// Whether keys expire in time. Changes of leaders and moves delay that.
     pub is_punctual: bool,
-    /// The keys that may have been evicted before it.
-    pub evicts: Evicts,
 }
 
 /// An action under way.
+#[derive(Default)]
 pub struct Call {
     state: State,
     span: Span,
@@ -107,21 +114,55 @@ pub struct Call {
     chosen: usize,
     /// The size of the values that the answer has so far.
     returned: usize,
+    has_limit: bool,
+    /// The lowest limit that the leader may have for the database.
+    lowest_limit: Option<usize>,
+    writes: Writes,
 }
 
 /// Returns the states that an action can lead to, with the answers that the client has got. `keys`
 /// are those that it uses, or `None` for all.
-pub fn outcomes(state: &State, action: &Action, keys: Option<&[Bytes]>, span: Span) -> Vec<State> {
+pub fn outcomes(
+    state: &State,
+    action: &Action,
+    keys: Option<&[Bytes]>,
+    span: Span,
+    limit: Option<&Limit>,
+) -> Vec<State> {
     let (mut states, mut choices) = (Vec::new(), Vec::new());
     loop {
-        let mut call = Call { state: state.clone(), span, choices, chosen: 0, returned: 0 };
+        let mut call = Call { state: state.clone(), span, choices, ..Call::default() };
         for (key, entry) in &state.entries {
-            if keys.is_none_or(|keys| keys.contains(key)) && call.is_gone(entry) {
-                call.remove(key);
+            if let Some(deadline) = entry.deadline
+                && keys.is_none_or(|keys| keys.contains(key))
+                && call.is_over(deadline)
+            {
+                call.state.take(key);
             }
         }
-        if call.act(action) && !states.contains(&call.state) {
-            states.push(call.state);
+        if let Some(limit) = limit {
+            call.has_limit = true;
+            call.lowest_limit = limit.bytes.iter().flatten().min().copied();
+            call.writes.size_before = call.state.size();
+        }
+        if call.act(action) {
+            let new = match (action, limit) {
+                (Action::Commands(_, steps), Some(limit)) => {
+                    Database::new(&call, steps, limit).outcomes()
+                }
+                (Action::Refused(steps), Some(limit))
+                    if Database::new(&call, steps, limit).may_refuse() =>
+                {
+                    return vec![state.clone()];
+                }
+                (Action::Refused(_), _) => Vec::new(),
+                _ => vec![call.state],
+            };
+            for state in new {
+                if !states.contains(&state) {
+                    states.push(state);
+                }
+            }
         }
         choices = call.choices;
         let Some(last) = choices.iter().rposition(|choice| !choice) else { return states };
@@ -134,24 +175,25 @@ impl State {
     pub fn value(&self, key: &[u8]) -> Option<&Bytes> {
         self.entries.get(key).map(|entry| &entry.value)
     }
+
+    fn size(&self) -> Size {
+        self.entries.values().map(|entry| entry.size).sum()
+    }
+
+    /// Removes a key, which is a change for those who watch it.
+    fn take(&mut self, key: &Bytes) -> Option<Entry> {
+        self.unchanged.retain(|(watched, _)| watched != key);
+        self.entries.remove(key)
+    }
 }
 
 impl Call {
-    /// Returns whether a key has expired or was evicted.
-    fn is_gone(&mut self, entry: &Entry) -> bool {
-        let may_be_evicted = match self.span.evicts {
-            Evicts::Nothing => false,
-            Evicts::AllKeys => true,
-            Evicts::Volatile => entry.deadline.is_some(),
-        };
-        entry.deadline.is_some_and(|it| self.is_over(it)) || may_be_evicted && self.choose()
-    }
-
     /// Returns whether the answers are right.
     fn act(&mut self, action: &Action) -> bool {
         match action {
             Action::Watch(mark) => self.state.unchanged.insert(mark.clone()),
             Action::Prevented(marks) => !self.unwatch(marks),
+            Action::Refused(steps) => steps.iter().all(|step| self.step(step)),
             Action::Commands(marks, steps) => {
                 self.unwatch(marks) && steps.iter().all(|step| self.step(step))
             }
@@ -219,15 +261,19 @@ impl Call {
     }
 
     fn put_as(&mut self, kind: &'static str, key: &Bytes, value: Bytes, expiry: Expiry) {
-        let old = self.state.entries.remove(key);
-        self.state.unchanged.retain(|(watched, _)| watched != key);
+        let old = self.state.take(key);
         let deadline = match expiry {
             Expiry::Over => return,
             Expiry::Keep => old.and_then(|old| old.deadline),
             Expiry::Never => None,
             Expiry::At(deadline) => Some(deadline),
         };
-        self.state.entries.insert(key.clone(), Entry { kind, value, deadline });
+        let mut size = Size::default();
+        if self.has_limit {
+            size = Size::of(kind, key, &value);
+            self.writes.keys.push(key.clone());
+        }
+        self.state.entries.insert(key.clone(), Entry { kind, value, deadline, size });
     }
 
     /// Changes when a key expires. Returns whether it exists.
@@ -262,6 +308,10 @@ impl fmt::Display for Action {
         match self {
             Self::Watch((key, _)) => write!(f, "WATCH {}", show(key)),
             Self::Prevented(_) => f.write_str("EXEC -> nil"),
+            Self::Refused(steps) => {
+                let commands: Vec<_> = steps.iter().map(|it| show_all(&it.words)).collect();
+                write!(f, "{} -> OOM", commands.join("; "))
+            }
             Self::Commands(marks, steps) => {
                 let marks = marks.iter().map(|(key, _)| format!("{} is unchanged", show(key)));
                 let steps =

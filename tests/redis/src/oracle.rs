@@ -7,10 +7,12 @@
 //! | `pages` | turns the answers to `KEYS`, `SCAN` and `RANDOMKEY` into reads of single keys |
 //! | `once` | joins the copies of a write with `ONCE` |
 //! | `waiting` | finds the operations of subscriptions, and of blocking pops without an answer |
+//! | `limits` | finds the limit that an operation must keep, and when keys were last used |
 //! | `slots` | splits operations by slot, for a store with groups |
 //! | `search` | looks for an order of the operations that explains their answers |
 
 mod connection;
+mod limits;
 mod once;
 mod pages;
 mod refusals;
@@ -20,7 +22,7 @@ mod waiting;
 
 use crate::case::{Case, Quota};
 use crate::cluster::Run;
-use crate::history::{Conversation, Failure};
+use crate::history::{Conversation, Failure, Request};
 use crate::model::{Action, Effect, MAX_KEY, Spec};
 use labgob::Bytes;
 use labrpc::SimTime;
@@ -50,6 +52,9 @@ struct Op {
 /// What the check of a run knows beforehand.
 struct Facts<'a> {
     case: &'a Case,
+    run: &'a Run,
+    /// The commands in the database, with their [ends](Conversation::with_ends).
+    requests: Vec<(&'a Request, SimTime)>,
     /// Whether groups may split the database.
     may_split: bool,
     /// The limit of the database.
@@ -58,24 +63,30 @@ struct Facts<'a> {
     keys: BTreeSet<Bytes>,
     /// The keys of `XREADGROUP`. Even an empty try changes them, because it notes its consumer.
     consumed: BTreeSet<Bytes>,
-    end: SimTime,
-    /// When the servers have put back all elements, at the latest.
-    settled: Option<SimTime>,
     /// Whether a command [is long](refusals::is_long).
     has_long_values: bool,
-    /// The rare events of the run, with their counts.
-    notes: &'a [(&'static str, u64)],
 }
 
 impl Facts<'_> {
     fn has_note(&self, note: &str) -> bool {
-        self.notes.iter().any(|(it, _)| *it == note)
+        self.run.notes.iter().any(|(it, _)| *it == note)
+    }
+
+    fn is_checked_by_slot(&self) -> bool {
+        self.may_split && !self.case.has_types
+    }
+
+    /// Returns whether one server has run all commands of a database with a limit, each once.
+    fn has_one_leader(&self) -> bool {
+        let leaders = self.run.gauges.leaders(SimTime::ZERO, self.run.end).count();
+        let case = self.case;
+        leaders == usize::from(case.groups) && case.changes.is_empty() && !case.may_time_out()
     }
 }
 
 /// Checks a run. Returns whether the search has come to a result.
 pub fn check(case: &Case, run: &Run) -> Result<bool, Failure> {
-    let &Run { ref history, settled, end, .. } = run;
+    let history = &run.history;
     let databases: BTreeSet<u8> = history.iter().map(|it| it.database).collect();
     let has_long_values = {
         let mut requests = history.iter().flat_map(|it| &it.requests);
@@ -85,18 +96,18 @@ pub fn check(case: &Case, run: &Run) -> Result<bool, Failure> {
     for database in databases {
         let (keys, consumed) = (BTreeSet::new(), BTreeSet::new());
         let may_split = case.may_split(database);
+        let is_split = may_split && case.joined > 1;
+        let history: Vec<_> = history.iter().filter(|it| it.database == database).collect();
         let facts = Facts {
             case,
+            run,
+            requests: history.iter().flat_map(|it| it.with_ends(run.end)).collect(),
             may_split,
-            quota: case.limits.quota.filter(|it| it.database == database),
+            quota: case.limits.quota.filter(|it| it.database == database && !is_split),
             keys,
             consumed,
-            end,
-            settled,
             has_long_values,
-            notes: &run.notes,
         };
-        let history: Vec<_> = history.iter().filter(|it| it.database == database).collect();
         is_decided &= check_database(facts, &history)?;
     }
     Ok(is_decided)
@@ -104,7 +115,7 @@ pub fn check(case: &Case, run: &Run) -> Result<bool, Failure> {
 
 /// Checks the connections of one database, as if the store had no others.
 fn check_database(mut facts: Facts<'_>, history: &[&Conversation]) -> Result<bool, Failure> {
-    let Facts { case, ref mut keys, ref mut consumed, .. } = facts;
+    let Facts { ref mut keys, ref mut consumed, .. } = facts;
     for request in history.iter().flat_map(|it| &it.requests) {
         let words = request.without_once();
         if let Ok(spec @ Spec { effect: Effect::Stores, .. }) = Spec::find(words) {
@@ -118,8 +129,7 @@ fn check_database(mut facts: Facts<'_>, history: &[&Conversation]) -> Result<boo
         ops.extend(waiting::subscriptions(number, conversation)?);
     }
     ops.extend(once::join(copies)?);
-    let parts =
-        if facts.may_split && !case.has_types { slots::split(&facts, &ops) } else { vec![ops] };
+    let parts = if facts.is_checked_by_slot() { slots::split(&facts, &ops) } else { vec![ops] };
     let mut is_decided = true;
     for part in parts {
         is_decided &= search::explain(&facts, &part)?;

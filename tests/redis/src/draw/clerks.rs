@@ -1,7 +1,7 @@
 //! Cases whose clients are clerks. They have more moves than the cases that they are made from.
 
 use super::{pick, without_freeze};
-use crate::case::{Case, Change, ClerkOptions, Kind, Layout, Reach};
+use crate::case::{Case, Change, ClerkOptions, Evicts, Kind, Layout, Reach};
 use crate::words::KEYS;
 use kvraft::slots::slot_of;
 use labrpc::{Chance, Fault, Rng};
@@ -11,6 +11,10 @@ pub fn draw(rng: &mut Rng, seed: u64) -> Case {
         [Kind::Strings, Kind::Strings, Kind::Types, Kind::Moves, Kind::Moves, Kind::Combined];
     let mut case = without_freeze(seed, pick(rng, &kinds));
     case.clients.clear();
+    if let Some(quota) = &mut case.limits.quota {
+        // The final values must show all writes.
+        quota.evicts = Evicts::Nothing;
+    }
     for _ in 0..rng.between(1..4) {
         case.clerk_timeouts_ms.push(pick(rng, &[100, 2_000, 100_000, 100_000]));
     }

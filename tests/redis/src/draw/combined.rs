@@ -1,7 +1,7 @@
 //! Cases in which all features meet. Each one shrinks some of the sizes at which servers behave
 //! differently, so that a few hundred bytes take the path of many megabytes.
 
-use super::{at, moves, pick, with_types};
+use super::{at, limits, moves, pick, with_types};
 use crate::case::{Case, HANG, Layout, Pipeline};
 use labrpc::{CrashPoint, Fault, Plan, Rng};
 
@@ -71,6 +71,10 @@ pub fn fill(rng: &mut Rng, case: Case) -> Case {
             let at_ms = at_ms + rng.below(delay);
             add_fault(rng, &mut case, at_ms);
         }
+    }
+    if rng.chance(1, 5) {
+        let bytes = pick(rng, &[500, 1_500, 4_000]) + rng.below(1_000) as usize;
+        limits::add_quota(rng, &mut case, bytes);
     }
     case
 }

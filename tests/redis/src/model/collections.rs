@@ -75,6 +75,7 @@ impl Call {
         if ![LIST, STREAM].contains(&kind) {
             rows.sort_by_key(|row| integer(row));
         }
+        self.writes.takes_job |= rows.len() < old.len();
         if rows != old {
             let expiry = if rows.is_empty() { Expiry::Over } else { Expiry::Keep };
             self.put_as(kind, key, rows.join(&b' ').into(), expiry);
@@ -136,6 +137,7 @@ fn take(call: &mut Call, words: &[Bytes]) -> Done {
 }
 
 fn put_back(call: &mut Call, words: &[Bytes]) -> Done {
+    call.writes.is_exempt = true;
     match call.state.taken.remove(&words[words.len() - 1]).as_deref() {
         Some([key, member, _]) => call.insert(key, SORTED, member),
         Some([key, row @ ..]) => call.push(key, row, is(&words[0], "BLPOP")),
@@ -211,6 +213,13 @@ fn read_in_group(call: &mut Call, words: &[Bytes]) -> Done {
     let key = &words[words.len() - 2];
     let rows = call.rows(key, STREAM)?;
     let at = rows.iter().position(|row| is(row, GROUP)).ok_or("NOGROUP")?;
-    call.edit(key, STREAM, |rows| rows[at..].rotate_left(1))?;
-    Ok(entries(key, &rows[at..]))
+    // Near its limit, a database may lack the room to note all deliveries.
+    let may_be_full = call.lowest_limit.is_some_and(|it| call.state.size().most > it);
+    let mut end = rows.len();
+    while may_be_full && end > at + 2 && call.choose() {
+        end -= 1;
+    }
+    call.writes.takes_job |= end > at + 1;
+    call.edit(key, STREAM, |rows| rows[at..end].rotate_left(1))?;
+    Ok(entries(key, &rows[at..end]))
 }

@@ -55,6 +55,14 @@ impl Deadline {
         Self { earliest, latest, longest }
     }
 
+    pub fn may_be_over(self, span: Span) -> bool {
+        span.to >= self.earliest
+    }
+
+    pub fn must_be_over(self, span: Span) -> bool {
+        span.from > self.latest
+    }
+
     /// Returns the least and the most time that can be left.
     fn left(self, span: Span) -> (i64, i64) {
         ((self.earliest - span.to).max(0), self.longest.min(self.latest - span.from))
@@ -63,7 +71,7 @@ impl Deadline {
 
 impl Call {
     pub(super) fn is_over(&mut self, deadline: Deadline) -> bool {
-        self.span.from > deadline.latest || self.span.to >= deadline.earliest && self.choose()
+        deadline.must_be_over(self.span) || deadline.may_be_over(self.span) && self.choose()
     }
 
     pub(super) fn deadline(&self, key: &[u8]) -> Option<Deadline> {
@@ -71,7 +79,7 @@ impl Call {
     }
 
     pub(super) fn expiry(&self, unit: Unit, time: &[u8]) -> Result<Expiry, &'static str> {
-        let Span { from, to, is_punctual, .. } = self.span;
+        let Span { from, to, is_punctual } = self.span;
         let time = integer(time)?.checked_mul(unit.millis).ok_or(INVALID)?;
         let earliest = time.checked_add(if unit.is_absolute { 0 } else { from }).ok_or(INVALID)?;
         if earliest <= from {

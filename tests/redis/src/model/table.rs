@@ -116,6 +116,12 @@ pub static COMMANDS: &[Spec] = &[
     spec("UNWATCH", 1, Reads, |_, _| Ok(Reply::ok())).without_keys(),
 ];
 
+/// Only the clients of a cache send this command.
+static MEMORY_USAGE: Spec = spec("MEMORY", 3, Reads, |call, words| {
+    Ok(call.get(&words[2]).map_or(Reply::Null, |_| Reply::Between(1, i64::MAX)))
+})
+.with(Keys::FromEnd(1), Split::Same);
+
 fn ping(_: &mut Call, words: &[Bytes]) -> Done {
     match words {
         [_] => Ok(Reply::Status("PONG".into())),
@@ -140,7 +146,8 @@ impl Spec {
     /// Returns the command or the script that some words name, or the error with which a server
     /// refuses them at once.
     pub fn find(words: &[Bytes]) -> Result<&'static Self, &'static str> {
-        let spec = COMMANDS.iter().chain(TYPED).find(|it| is(&words[0], it.name));
+        let spec =
+            COMMANDS.iter().chain(TYPED).chain([&MEMORY_USAGE]).find(|it| is(&words[0], it.name));
         let spec = spec.ok_or("ERR unknown command")?;
         let least = spec.arity.unsigned_abs();
         if words.len() < least || spec.arity > 0 && words.len() > least {

@@ -240,8 +240,23 @@ impl<'a> Reader<'a, '_> {
         Err(request.failure(WRONG, &format!("a null must begin with {}", char::from(expected))))
     }
 
+    /// Returns what [`refusals::fate`] does, and lets the model judge a refusal for the limit.
+    fn fate<'r>(
+        &mut self,
+        request: &'r Request,
+        marks: &[Mark],
+        steps: &[Step],
+        is_one: bool,
+    ) -> Result<Fate<'r>, Failure> {
+        let fate = refusals::fate(self.facts, request, marks, steps, is_one)?;
+        if matches!(fate, Fate::OverLimit) {
+            self.ops.push(self.op(request, fate, Action::Refused(steps.to_vec())));
+        }
+        Ok(fate)
+    }
+
     fn op(&self, request: &Request, fate: Fate<'_>, action: Action) -> Op {
-        let is_known = matches!(fate, Fate::Answered(_));
+        let is_known = matches!(fate, Fate::Answered(_) | Fate::OverLimit);
         let answered = request.answer.as_ref().filter(|_| is_known).map(|answer| answer.at);
         let (place, sent) = (Some(self.place), request.sent);
         Op {
@@ -268,7 +283,7 @@ impl<'a> Reader<'a, '_> {
         if step.spec.name == "UNWATCH" {
             self.watched = Watched::default();
         }
-        let fate = refusals::fate(self.facts, request, &[], std::slice::from_ref(&step), false)?;
+        let fate = self.fate(request, &[], std::slice::from_ref(&step), false)?;
         match fate {
             Fate::Answered(reply) => step.reply = reply.clone(),
             Fate::Unknown if step.spec.keys == Keys::BeforeLast => {
@@ -281,7 +296,7 @@ impl<'a> Reader<'a, '_> {
                 return Ok(());
             }
             Fate::Unknown if step.spec.effect != Effect::Reads => {}
-            Fate::Unknown | Fate::Refused => return Ok(()),
+            Fate::Unknown | Fate::Refused | Fate::OverLimit => return Ok(()),
         }
         if step.spec.keys == Keys::None {
             return check_alone(request, step);
@@ -309,7 +324,7 @@ impl<'a> Reader<'a, '_> {
             Ok(spec) if spec.effect != Effect::Reads => step(spec, &words[3..]),
             _ => return expect_error(request, "ERR"),
         };
-        let fate = refusals::fate(self.facts, request, &[], std::slice::from_ref(&step), true)?;
+        let fate = self.fate(request, &[], std::slice::from_ref(&step), true)?;
         if let Fate::Answered(reply) = fate {
             step.reply = reply.clone();
         }
@@ -323,7 +338,7 @@ impl<'a> Reader<'a, '_> {
         if keys.iter().any(|key| key.len() > MAX_KEY) {
             return expect_error(request, "ERR the key has");
         }
-        let fate = refusals::fate(self.facts, request, &[], &[], false)?;
+        let fate = self.fate(request, &[], &[], false)?;
         let Fate::Answered(reply) = fate else {
             // Without an answer, the keys may be watched. An `EXEC` has no answer either then, so
             // it may be done or not.
@@ -356,9 +371,9 @@ impl<'a> Reader<'a, '_> {
             return expect(request, &Reply::Null);
         }
         let (marks, watches): (Vec<_>, Vec<_>) = marks.into_iter().unzip();
-        let fate = refusals::fate(self.facts, request, &marks, &steps, true)?;
+        let fate = self.fate(request, &marks, &steps, true)?;
         let action = match fate {
-            Fate::Refused => return Ok(()),
+            Fate::Refused | Fate::OverLimit => return Ok(()),
             Fate::Unknown => Action::Commands(marks, steps),
             Fate::Answered(Reply::Null) if !marks.is_empty() => {
                 // The keys of a slot that has moved count as changed.
@@ -395,7 +410,7 @@ fn one(step: Step) -> Action {
 /// Checks a command whose answer depends on no key.
 fn check_alone(request: &Request, step: Step) -> Checked {
     let action = one(step);
-    if model::outcomes(&State::default(), &action, None, Span::default()).is_empty() {
+    if model::outcomes(&State::default(), &action, None, Span::default(), None).is_empty() {
         return Err(request.failure(WRONG, &format!("`{action}` is wrong")));
     }
     Ok(())

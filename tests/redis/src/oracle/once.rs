@@ -25,7 +25,7 @@ pub(super) fn join(mut copies: Vec<Copy<'_>>) -> Result<Vec<Op>, Failure> {
         *highest = number.max(*highest);
         let reply = match fate {
             Fate::Answered(reply) if reply.is_error(SUPERSEDED) && number < *highest => continue,
-            Fate::Refused => {
+            Fate::Refused | Fate::OverLimit => {
                 let first = writes.get(&(session, number)).and_then(|(first, _)| first.answered);
                 let is_full = request.reply().is_some_and(|it| it.is_error(STORE_FULL));
                 if is_full && first.is_some_and(|at| at < op.sent) {

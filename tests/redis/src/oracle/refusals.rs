@@ -2,7 +2,7 @@
 
 use super::Facts;
 use crate::history::{Failure, Request};
-use crate::model::{Effect, Keys, MAX_VALUE, Mark, Split, Step, integer, lua};
+use crate::model::{Effect, Keys, MAX_VALUE, Mark, Spec, Split, Step, integer, lua};
 use crate::reply::Reply;
 use crate::words::is;
 use kvraft::slots::slot_of;
@@ -34,6 +34,8 @@ pub enum Fate<'a> {
     Unknown,
     /// It has changed nothing.
     Refused,
+    /// The same, but only the state of the keys can tell whether the refusal is right.
+    OverLimit,
 }
 
 pub fn size(words: &[Bytes]) -> usize {
@@ -109,12 +111,12 @@ pub(super) fn fate<'a>(
     };
     let is_full = |reply: &Reply| reply.is_error(STORE_FULL) || reply.is_error(DISK_FULL);
     if let Some(refusal) = replies.iter().find(|reply| is_full(reply)) {
-        check_room(facts, request, steps, refusal)?;
+        let fate = check_room(facts, request, steps, refusal)?;
         let is_done =
             |(step, reply): (&Step, &Reply)| step.spec.keys != Keys::None && !reply.is_error("");
         allow(!steps.iter().zip(replies).any(is_done), request, "only a part is refused")?;
         let is_partial = reply.is_error("…The keys of other groups are deleted");
-        return Ok(if is_partial && !is_one { Fate::Unknown } else { Fate::Refused });
+        return Ok(if is_partial && !is_one { Fate::Unknown } else { fate });
     }
     if reply.is_error("ERR nothing was done:") {
         allow(steps.iter().any(|it| it.spec.name == lua::GREEDY), request, "it exceeds no limit")?;
@@ -168,7 +170,7 @@ fn check_room(
     request: &Request,
     steps: &[Step],
     refusal: &Reply,
-) -> Result<(), Failure> {
+) -> Result<Fate<'static>, Failure> {
     let stores = steps.iter().any(|step| step.spec.effect == Effect::Stores);
     let is_long = steps.iter().map(|step| size(&step.words)).sum::<usize>() > SHORT_DELETION;
     let is_shrunk = facts.case.limits.piece_bytes.is_some();
@@ -179,8 +181,36 @@ fn check_room(
     let may_lag = facts.case.limits.log_limit.is_some() || facts.has_long_values;
     let may_fill = facts.case.has_faults() || facts.case.limits.disk_bytes.is_some();
     allow(!is_disk || may_fill || may_lag, request, "no disk is full")?;
-    let has_limit = facts.case.limits.max_data.is_some() || facts.quota.is_some();
-    allow(is_disk || has_limit, request, "the store has no limit")
+    if is_disk {
+        return Ok(Fate::Refused);
+    }
+    let most = most_data(facts, request);
+    if facts.case.limits.max_data.is_some_and(|limit| most >= limit) {
+        return Ok(Fate::Refused);
+    }
+    let limit = facts.quota.and_then(|it| it.bytes.into_iter().flatten().min());
+    let may_exceed = limit.is_some_and(|limit| most + room(&request.words) > limit);
+    allow(may_exceed, request, "the data is below all limits")?;
+    // A leader that is replaced can refuse a write because of others that are never committed.
+    Ok(if facts.has_one_leader() { Fate::OverLimit } else { Fate::Refused })
+}
+
+/// Returns how much data a leader may have counted when it began a command: what a server has had
+/// at that time, and what other commands were about to add.
+fn most_data(facts: &Facts<'_>, request: &Request) -> usize {
+    let answered = request.answer.as_ref().map_or(facts.run.end, |it| it.at);
+    let mut bytes = facts.run.gauges.peak(request.sent, answered);
+    for (other, ended) in facts.run.history.iter().flat_map(|it| it.with_ends(facts.run.end)) {
+        let words = other.without_once();
+        let is_concurrent = other.sent < answered && ended > request.sent;
+        if is_concurrent
+            && !std::ptr::eq(other, request)
+            && Spec::find(words).is_ok_and(|it| it.effect != Effect::Reads)
+        {
+            bytes += room(words);
+        }
+    }
+    bytes
 }
 
 /// Returns whether the log may get a reply with values, which can be too long at shrunk sizes.

@@ -6,9 +6,9 @@
 //! An *open* operation may or may not have taken effect. It is tried only just before another one
 //! with one of its keys, because it makes no difference until then.
 
-use super::{Facts, Op};
+use super::{Facts, Op, limits};
 use crate::history::{Failure, time_of_day};
-use crate::model::{self, Action, Effect, Keys, Span, State};
+use crate::model::{self, Action, Effect, Keys, Limit, Span, State};
 use labgob::Bytes;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -29,6 +29,7 @@ impl Op {
         let (marks, steps) = match &self.action {
             Action::Watch(mark) => (std::slice::from_ref(mark), &[][..]),
             Action::Prevented(marks) => (&marks[..], &[][..]),
+            Action::Refused(steps) => (&[][..], &steps[..]),
             Action::Commands(marks, steps) => (&marks[..], &steps[..]),
         };
         let named = steps.iter().flat_map(|step| step.spec.keys(&step.words));
@@ -38,7 +39,9 @@ impl Op {
 
     /// Returns whether it changes no state in which it has its answers.
     fn is_read(&self) -> bool {
-        let Action::Commands(marks, steps) = &self.action else { return false };
+        let Action::Commands(marks, steps) = &self.action else {
+            return matches!(self.action, Action::Refused(_));
+        };
         // A script in Lua keeps what it has written before an error.
         let is_read = |it: &model::Step| {
             it.spec.effect == Effect::Reads
@@ -89,6 +92,8 @@ struct Item<'a> {
     op: &'a Op,
     keys: Option<Vec<Bytes>>,
     span: Span,
+    /// With a limit, it depends on all keys, and may evict any.
+    limit: Option<Limit>,
     /// The answered operations that come before it.
     after: Set,
     /// The open operations that can't take effect once it has written: earlier ones of its session,
@@ -184,12 +189,11 @@ impl<'a> Search<'a> {
                     && share_a_key(keys.as_ref(), other_keys.as_ref())
             };
             let ends = Set::of(open.iter().zip(&open_keys).map(is_ended));
-            let (from, to) = (op.began, op.answered.unwrap_or(facts.end));
+            let (from, to) = (op.began, op.answered.unwrap_or(facts.run.end));
             let is_punctual = facts.case.is_quiet();
-            let evicts = facts.quota.map(|it| it.evicts).unwrap_or_default();
-            let span =
-                Span { from: time_of_day(from), to: time_of_day(to) + 1, is_punctual, evicts };
-            Item { op, keys, span, after: Set::of(answered.iter().map(is_before)), ends }
+            let limit = limits::limit_for(facts, ops, op);
+            let span = Span { from: time_of_day(from), to: time_of_day(to) + 1, is_punctual };
+            Item { op, keys, span, limit, after: Set::of(answered.iter().map(is_before)), ends }
         };
         let none = |ops: &[&Op]| Set::of(ops.iter().map(|_| false));
         let (done, spent) = (none(&answered), none(&open));
@@ -278,7 +282,9 @@ impl<'a> Search<'a> {
             let bridges = free.iter().filter(|it| **it != number).map(|it| &self.open[*it]);
             let bridges = bridges.filter(|it| it.keys.as_ref().is_none_or(|keys| keys.len() > 1));
             let mut users = next.iter().map(|it| &self.answered[*it]).chain(bridges);
-            if !users.any(|it| share_a_key(it.keys.as_ref(), self.open[number].keys.as_ref())) {
+            if self.open[number].limit.is_none()
+                && !users.any(|it| share_a_key(it.keys.as_ref(), self.open[number].keys.as_ref()))
+            {
                 continue;
             }
             self.tries += 1;
@@ -305,7 +311,13 @@ impl<'a> Search<'a> {
 
 impl Item<'_> {
     fn outcomes(&self, node: &Node) -> Vec<State> {
-        model::outcomes(&node.state, &self.op.action, self.keys.as_deref(), self.span)
+        model::outcomes(
+            &node.state,
+            &self.op.action,
+            self.keys.as_deref(),
+            self.span,
+            self.limit.as_ref(),
+        )
     }
 
     /// Returns the open operations that are spent after this one has led to a state.

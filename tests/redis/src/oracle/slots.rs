@@ -21,6 +21,7 @@ fn action_in(facts: &Facts<'_>, action: &Action, slot: Slot) -> Option<Action> {
     let is_here = |(key, _): &Mark| slot_of(key) == slot;
     match action {
         Action::Watch(mark) => is_here(mark).then(|| action.clone()),
+        Action::Refused(_) => None,
         // Otherwise, it isn't known which slot has prevented the transaction.
         Action::Prevented(marks) => marks.iter().all(is_here).then(|| action.clone()),
         Action::Commands(marks, steps) => {

@@ -67,6 +67,7 @@ pub(super) fn orphan(
         && !facts.may_split;
     let open = |spec| op(spec, words.clone(), Some(place), request.sent, None);
     let settled = facts
+        .run
         .settled
         .filter(|_| is_safe)
         .map(|at| op(&ORPHANED[2], words.clone(), None, request.sent, Some(at)));
