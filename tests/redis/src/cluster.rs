@@ -287,9 +287,7 @@ impl<'a> Cluster<'a> {
             self.operator.on_wakeup(now, &mut self.wires);
         }
         self.exchange()?;
-        if self.case.limits.quota.is_some() || self.case.limits.max_data.is_some() {
-            self.gauges.read(&self.world, self.case.servers.into());
-        }
+        self.gauges.read(&self.world, self.case);
         if self.wires.has_faults && self.case.limits.has_long_steps() {
             self.maybe_sample();
         }

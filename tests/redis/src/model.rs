@@ -12,6 +12,7 @@ mod limits;
 pub mod lua;
 pub mod messages;
 mod scripts;
+mod sightings;
 mod sizes;
 mod strings;
 mod table;
@@ -20,6 +21,7 @@ pub use collections::{ORPHANED, TYPED};
 pub use keys::matches;
 pub use limits::{LastUse, Limit};
 pub use scripts::{RELEASE_TEXT, SCRIPTS};
+pub use sightings::Sighting;
 pub use table::{COMMANDS, Effect, Keys, Spec, Split};
 
 use crate::reply::Reply;

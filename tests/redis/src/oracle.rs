@@ -53,6 +53,7 @@ struct Op {
 struct Facts<'a> {
     case: &'a Case,
     run: &'a Run,
+    database: u8,
     /// The commands in the database, with their [ends](Conversation::with_ends).
     requests: Vec<(&'a Request, SimTime)>,
     /// Whether groups may split the database.
@@ -101,6 +102,7 @@ pub fn check(case: &Case, run: &Run) -> Result<bool, Failure> {
         let facts = Facts {
             case,
             run,
+            database,
             requests: history.iter().flat_map(|it| it.with_ends(run.end)).collect(),
             may_split,
             quota: case.limits.quota.filter(|it| it.database == database && !is_split),

@@ -1,10 +1,19 @@
-//! Records what clients can't see, and the oracle needs for limits: who leads, and how much data
-//! the servers have.
+//! Records what clients can't see: who leads, when slots move, and what data the servers have.
 
 use super::server::Node;
+use crate::case::Case;
+use crate::model::Sighting;
+use kvraft::rsm::Stamp;
+use kvraft::store::Values;
+use kvraft::store::group::Membership;
+use kvraft::store::internal::calls::{Draft, Value};
+use labgob::Bytes;
 use labrpc::{NodeId, SimTime, World};
 use std::collections::BTreeMap;
 use std::ops::Range;
+
+/// Only directed cases have larger databases, and copies of them would take long.
+const MAX_SIGHTED: usize = 256 << 10;
 
 #[derive(Default)]
 pub struct Gauges {
@@ -12,10 +21,58 @@ pub struct Gauges {
     reigns: BTreeMap<NodeId, Range<SimTime>>,
     /// The size of the data at the fullest server, after each change.
     sizes: Vec<(SimTime, usize)>,
+    /// The last entry that any server of each group has applied, and what it knew of slots then.
+    applied: BTreeMap<usize, raft::Index>,
+    memberships: BTreeMap<usize, Membership>,
+    /// When the slots of a group have last changed.
+    pub moved_at: Option<SimTime>,
+    /// The states of each database, in a case with types.
+    pub sightings: BTreeMap<u8, Vec<Sighting>>,
 }
 
 impl Gauges {
-    pub(super) fn read(&mut self, world: &World<Node>, group_size: usize) {
+    pub(super) fn read(&mut self, world: &World<Node>, case: &Case) {
+        let group_size = usize::from(case.servers);
+        if case.limits.quota.is_some() || case.limits.max_data.is_some() {
+            self.read_for_limits(world, group_size);
+        }
+        for id in world.ids() {
+            let group = id.index() / group_size;
+            if let Some(node) = world.node(id)
+                && let Some(applied) = node.applied()
+                && self.applied.get(&group) < Some(&applied)
+            {
+                self.applied.insert(group, applied);
+                self.on_new_entries(world.now(), group, node, case);
+            }
+        }
+    }
+
+    fn on_new_entries(&mut self, now: SimTime, group: usize, node: &Node, case: &Case) {
+        let store = node.store();
+        if let Some(membership) = store.membership()
+            && self.memberships.get(&group).is_none_or(|it| it.slots() != membership.slots())
+        {
+            self.memberships.insert(group, membership.clone());
+            self.moved_at = Some(now);
+        }
+        let has_joined = group == 0 || store.membership().is_some();
+        if !has_joined || !case.has_types || case.clients.is_empty() {
+            return;
+        }
+        for (database, values) in store.databases() {
+            let is_split = store.membership().is_some() && !store.is_whole(database);
+            if store.serves(database) && !is_split && values.size() <= MAX_SIGHTED {
+                let keys = rows_of(values);
+                let sightings = self.sightings.entry(database).or_default();
+                if sightings.last().is_none_or(|last| last.keys != keys) {
+                    sightings.push(Sighting { at: now, keys });
+                }
+            }
+        }
+    }
+
+    fn read_for_limits(&mut self, world: &World<Node>, group_size: usize) {
         let now = world.now();
         let mut size = 0;
         for id in world.ids() {
@@ -43,4 +100,19 @@ impl Gauges {
         let during = self.sizes[first..].iter().take_while(|(at, _)| *at <= to);
         during.map(|(_, size)| *size).max().unwrap_or(0)
     }
+}
+
+fn rows_of(values: &Values) -> BTreeMap<Bytes, Vec<Bytes>> {
+    // A read of the original would count as a use of its key.
+    let copy = values.clone();
+    let draft = Draft::for_reads(&copy, Stamp::default());
+    let mut keys = BTreeMap::new();
+    for key in copy.keys() {
+        let rows = match draft.get(key) {
+            Some(Value::Collection(it)) => it.rows.iter().map(Bytes::from).collect(),
+            string => string.and_then(Value::string).into_iter().map(Bytes::from).collect(),
+        };
+        keys.insert(key.clone(), rows);
+    }
+    keys
 }

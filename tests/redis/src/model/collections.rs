@@ -17,7 +17,7 @@ const SORTED: &str = "zset";
 const STREAM: &str = "stream";
 
 /// In a stream with a group, this row follows the delivered entries.
-const GROUP: &str = ">";
+pub const GROUP: &str = ">";
 
 /// The commands that only cases with types have.
 #[rustfmt::skip]

@@ -6,9 +6,12 @@
 //! An *open* operation may or may not have taken effect. It is tried only just before another one
 //! with one of its keys, because it makes no difference until then.
 
+mod guided;
+
 use super::{Facts, Op, limits};
 use crate::history::{Failure, time_of_day};
 use crate::model::{self, Action, Effect, Keys, Limit, Span, State};
+use crate::reply::Reply;
 use labgob::Bytes;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,6 +22,9 @@ const MAX_TRIES: usize = 500_000;
 
 /// The same for combined cases, of which a few would take most of a campaign's time.
 const MAX_COMBINED_TRIES: usize = 50_000;
+
+/// After this many, a [guided] search gets its turn.
+const FIRST_TRIES: usize = 2_000;
 
 /// Longer runs of open operations share the last queue.
 const QUEUES: usize = 6;
@@ -42,16 +48,24 @@ impl Op {
         let Action::Commands(marks, steps) = &self.action else {
             return matches!(self.action, Action::Refused(_));
         };
-        // A script in Lua keeps what it has written before an error.
-        let is_read = |it: &model::Step| {
-            it.spec.effect == Effect::Reads
-                || it.reply.is_error("") && !it.spec.name.starts_with('$')
-        };
-        marks.is_empty() && steps.iter().all(is_read)
+        marks.is_empty() && steps.iter().all(changes_nothing)
     }
 
     fn follows_in_connection(&self, other: &Self) -> bool {
         self.place.zip(other.place).is_some_and(|(own, other)| own.0 == other.0 && own.1 > other.1)
+    }
+}
+
+fn changes_nothing(model::Step { spec, reply, .. }: &model::Step) -> bool {
+    const COUNTS_CHANGES: &[&str] =
+        &["DEL", "HDEL", "MSETNX", "PERSIST", "PEXPIRE", "SADD", "SETNX", "SREM"];
+    match reply {
+        _ if spec.effect == Effect::Reads => true,
+        // A script in Lua keeps what it has written before an error.
+        Reply::Error(_) => !spec.name.starts_with('$'),
+        Reply::Null => spec.effect == Effect::Frees || ["BLMOVE", "$fetch"].contains(&spec.name),
+        Reply::Integer(0) => COUNTS_CHANGES.contains(&spec.name),
+        _ => false,
     }
 }
 
@@ -118,6 +132,13 @@ struct Node {
     run: usize,
 }
 
+impl Node {
+    /// Appends an answered operation.
+    fn then(&self, number: usize, state: Rc<State>, spent: Set) -> Self {
+        Self { state, done: self.done.with(number), depth: self.depth + 1, spent, run: 0 }
+    }
+}
+
 #[derive(Clone, Copy)]
 enum Task {
     /// Add an answered operation with this number, or a higher one.
@@ -127,6 +148,22 @@ enum Task {
 
 type Queue = BTreeMap<(usize, Reverse<usize>), (Node, Task)>;
 
+/// With which spent operations each state was reached. To reach it with more is of no use.
+#[derive(Clone, Default)]
+struct Seen(BTreeMap<(Set, Rc<State>), Vec<Set>>);
+
+impl Seen {
+    /// Returns whether the node is of use.
+    fn insert(&mut self, node: &Node) -> bool {
+        let seen = self.0.entry((node.done.clone(), node.state.clone())).or_default();
+        let is_new = !seen.iter().any(|spent| spent.is_within(&node.spent));
+        if is_new {
+            seen.push(node.spent.clone());
+        }
+        is_new
+    }
+}
+
 struct Search<'a> {
     answered: Vec<Item<'a>>,
     open: Vec<Item<'a>>,
@@ -135,8 +172,7 @@ struct Search<'a> {
     /// operations nor an early mistake take all the time.
     queues: [Queue; QUEUES],
     tasks: usize,
-    /// With which spent operations each state was reached. To reach it with more is of no use.
-    seen: BTreeMap<(Set, Rc<State>), Vec<Set>>,
+    seen: Seen,
     deepest: Node,
     tries: usize,
 }
@@ -144,26 +180,17 @@ struct Search<'a> {
 /// Returns whether the search has come to a result. Fails if no order explains the answers.
 pub(super) fn explain(facts: &Facts<'_>, ops: &[Op]) -> Result<bool, Failure> {
     let mut search = Search::new(facts, ops);
-    search.add(search.deepest.clone());
-    let is_combined = facts.case.limits.piece_bytes.is_some();
-    let max_tries = if is_combined { MAX_COMBINED_TRIES } else { MAX_TRIES };
-    let mut turn = 0;
-    while search.deepest.depth < search.answered.len() {
-        if search.tries > max_tries {
-            return Ok(false);
-        }
-        let mut queues = (turn..turn + QUEUES).map(|queue| queue % QUEUES);
-        let Some(queue) = queues.find(|queue| !search.queues[*queue].is_empty()) else {
-            return Err(search.failure());
-        };
-        let depth = search.deepest.depth;
-        match search.queues[queue].pop_last().expect("it isn't empty").1 {
-            (node, Task::Answered(first)) => search.try_answered(&node, first),
-            (node, Task::Open) => search.try_open(&node),
-        }
-        turn = if search.deepest.depth > depth { 0 } else { queue + 1 };
+    let start = search.deepest.clone();
+    search.add(start.clone());
+    if search.run(FIRST_TRIES)? {
+        return Ok(true);
     }
-    Ok(true)
+    let sightings = facts.run.gauges.sightings.get(&facts.database);
+    if sightings.is_some_and(|it| guided::finds_order(&search, start, it)) {
+        return Ok(true);
+    }
+    let is_combined = facts.case.limits.piece_bytes.is_some();
+    search.run(if is_combined { MAX_COMBINED_TRIES } else { MAX_TRIES })
 }
 
 impl<'a> Search<'a> {
@@ -202,10 +229,31 @@ impl<'a> Search<'a> {
             open: open.iter().map(item).collect(),
             queues: Default::default(),
             tasks: 0,
-            seen: BTreeMap::new(),
+            seen: Seen::default(),
             deepest: Node { state: Rc::default(), done, depth: 0, spent, run: 0 },
             tries: 0,
         }
+    }
+
+    /// Goes on until it has made this many tries in all. Returns what [`explain`] does.
+    fn run(&mut self, max_tries: usize) -> Result<bool, Failure> {
+        let mut turn = 0;
+        while self.deepest.depth < self.answered.len() {
+            if self.tries > max_tries {
+                return Ok(false);
+            }
+            let mut queues = (turn..turn + QUEUES).map(|queue| queue % QUEUES);
+            let Some(queue) = queues.find(|queue| !self.queues[*queue].is_empty()) else {
+                return Err(self.failure());
+            };
+            let depth = self.deepest.depth;
+            match self.queues[queue].pop_last().expect("it isn't empty").1 {
+                (node, Task::Answered(first)) => self.try_answered(&node, first),
+                (node, Task::Open) => self.try_open(&node),
+            }
+            turn = if self.deepest.depth > depth { 0 } else { queue + 1 };
+        }
+        Ok(true)
     }
 
     fn push(&mut self, node: Node, task: Task) {
@@ -215,11 +263,9 @@ impl<'a> Search<'a> {
     }
 
     fn add(&mut self, node: Node) {
-        let seen = self.seen.entry((node.done.clone(), node.state.clone())).or_default();
-        if seen.iter().any(|spent| spent.is_within(&node.spent)) {
+        if !self.seen.insert(&node) {
             return;
         }
-        seen.push(node.spent.clone());
         if node.depth > self.deepest.depth {
             self.deepest = node.clone();
         }
@@ -234,24 +280,63 @@ impl<'a> Search<'a> {
         (0..self.answered.len()).filter(is_next).collect()
     }
 
+    /// Returns the open operations that can come next.
+    fn free(&self, node: &Node) -> Vec<usize> {
+        let is_free = |number: &usize| {
+            !node.spent.has(*number) && self.open[*number].after.is_within(&node.done)
+        };
+        (0..self.open.len()).filter(is_free).collect()
+    }
+
+    /// Returns whether an open operation can make a difference to the next answered ones.
+    fn matters(&self, number: usize, free: &[usize], next: &[usize]) -> bool {
+        // An open operation with several keys may carry its effect to the keys of an answered one.
+        let bridges = free.iter().filter(|it| **it != number).map(|it| &self.open[*it]);
+        let bridges = bridges.filter(|it| it.keys.as_ref().is_none_or(|keys| keys.len() > 1));
+        let mut users = next.iter().map(|it| &self.answered[*it]).chain(bridges);
+        let Item { keys, limit, .. } = &self.open[number];
+        limit.is_some() || users.any(|it| share_a_key(it.keys.as_ref(), keys.as_ref()))
+    }
+
+    /// Appends one of the next operations that is a read, and fits. It loses nothing by being done
+    /// now.
+    fn with_read(&self, node: &Node, next: &[usize], tries: &mut usize) -> Option<Node> {
+        for &number in next.iter().filter(|it| self.answered[**it].op.is_read()) {
+            *tries += 1;
+            if self.answered[number].outcomes(node).contains(&node.state) {
+                return Some(node.then(number, node.state.clone(), node.spent.clone()));
+            }
+        }
+        None
+    }
+
+    fn with_answered(&self, node: &Node, number: usize) -> Vec<Node> {
+        let item = &self.answered[number];
+        let longer = |state| {
+            let spent = item.spent(node, &state);
+            node.then(number, Rc::new(state), spent)
+        };
+        item.outcomes(node).into_iter().map(longer).collect()
+    }
+
+    fn with_open(&self, node: &Node, number: usize) -> Vec<Node> {
+        let item = &self.open[number];
+        let longer = |state| {
+            let spent = item.spent(node, &state).with(number);
+            Node { state: Rc::new(state), spent, run: node.run + 1, ..node.clone() }
+        };
+        item.outcomes(node).into_iter().map(longer).collect()
+    }
+
     fn try_answered(&mut self, node: &Node, first: usize) {
         let mut next = self.next(node);
         next.retain(|number| *number >= first);
-        let then = |number, state, spent| Node {
-            state,
-            done: node.done.with(number),
-            depth: node.depth + 1,
-            spent,
-            run: 0,
-        };
         if first == 0 {
-            // A read that fits now loses nothing by being done now.
-            let mut reads = next.iter().filter(|number| self.answered[**number].op.is_read());
-            if let Some(&read) = reads.find(|number| {
-                self.tries += 1;
-                self.answered[**number].outcomes(node).contains(&node.state)
-            }) {
-                return self.add(then(read, node.state.clone(), node.spent.clone()));
+            let mut tries = 0;
+            let longer = self.with_read(node, &next, &mut tries);
+            self.tries += tries;
+            if let Some(longer) = longer {
+                return self.add(longer);
             }
             if !self.open.is_empty() {
                 self.push(node.clone(), Task::Open);
@@ -259,11 +344,10 @@ impl<'a> Search<'a> {
         }
         for number in next {
             self.tries += 1;
-            let states = self.answered[number].outcomes(node);
-            if !states.is_empty() {
-                for state in states {
-                    let spent = self.answered[number].spent(node, &state);
-                    self.add(then(number, state.into(), spent));
+            let nodes = self.with_answered(node, number);
+            if !nodes.is_empty() {
+                for longer in nodes {
+                    self.add(longer);
                 }
                 return self.push(node.clone(), Task::Answered(number + 1));
             }
@@ -271,26 +355,13 @@ impl<'a> Search<'a> {
     }
 
     fn try_open(&mut self, node: &Node) {
-        let is_free = |number: &usize| {
-            !node.spent.has(*number) && self.open[*number].after.is_within(&node.done)
-        };
-        let free: Vec<usize> = (0..self.open.len()).filter(is_free).collect();
-        let next = self.next(node);
+        let (free, next) = (self.free(node), self.next(node));
         for &number in &free {
-            // An open operation with several keys may carry its effect to the keys of an answered
-            // one.
-            let bridges = free.iter().filter(|it| **it != number).map(|it| &self.open[*it]);
-            let bridges = bridges.filter(|it| it.keys.as_ref().is_none_or(|keys| keys.len() > 1));
-            let mut users = next.iter().map(|it| &self.answered[*it]).chain(bridges);
-            if self.open[number].limit.is_none()
-                && !users.any(|it| share_a_key(it.keys.as_ref(), self.open[number].keys.as_ref()))
-            {
-                continue;
-            }
-            self.tries += 1;
-            for state in self.open[number].outcomes(node) {
-                let spent = self.open[number].spent(node, &state).with(number);
-                self.add(Node { state: state.into(), spent, run: node.run + 1, ..node.clone() });
+            if self.matters(number, &free, &next) {
+                self.tries += 1;
+                for longer in self.with_open(node, number) {
+                    self.add(longer);
+                }
             }
         }
     }

@@ -15,7 +15,7 @@ fn random_cases_pass_and_combine_every_pair() {
     });
     assert_eq!(summary.missing_pairs(), [""; 0]);
     assert_eq!(summary.missing_events(), [""; 0]);
-    assert!(summary.undecided.len() <= 16, "not decided: {:?}", summary.undecided);
+    assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
 }
 
 /// Begins a case whose pieces have 64 bytes.
