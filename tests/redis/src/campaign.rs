@@ -3,10 +3,12 @@
 use crate::case::{Case, Kind};
 use crate::cluster::{self, Run};
 use crate::events::{self, Counts};
+use crate::excuses::Excuse;
 use crate::features::Pairs;
 use crate::history::{Failure, Request};
 use crate::{draw, oracle};
 use labrpc::{Fingerprint, Trace};
+use std::cell::RefCell;
 use std::fmt::{self, Write};
 use std::ops::{ControlFlow, Range};
 
@@ -54,21 +56,25 @@ pub fn run_with_log(case: &Case, has_trace: bool) -> (Outcome, String) {
 
 fn checked(case: &Case, trace: Trace, look: impl FnOnce(&Run)) -> Outcome {
     let outcome = Failure::of_panic(|| {
-        let run = cluster::run(case, trace);
+        let mut run = cluster::run(case, trace);
+        if let Some(bug) = &case.planted {
+            bug.apply(&mut run.history);
+        }
         look(&run);
         let mut fingerprint = Fingerprint::default();
         fingerprint.word(run.fingerprint);
         for reply in run.history.iter().flat_map(|it| &it.requests).filter_map(Request::reply) {
             fingerprint.bytes(reply.to_string().as_bytes());
         }
+        let events = RefCell::new(events::count(&run.history, &run.notes, case.has_types));
         // A wrong answer can be the reason why there is no progress.
-        let result = oracle::check(case, &run);
+        let result = oracle::check(case, &run, &events);
         let result = result.and_then(|is_decided| run.result.map(|()| is_decided));
         Outcome {
             is_undecided: result == Ok(false),
             failure: result.err(),
             fingerprint: fingerprint.value(),
-            events: events::count(&run.history, &run.notes, case.has_types),
+            events: events.into_inner(),
             pairs: run.pairs,
         }
     });
@@ -111,6 +117,12 @@ impl fmt::Display for Summary {
         for event in events::all(self.kind) {
             let count = self.events.get(event).map_or("NEVER".into(), u64::to_string);
             writeln!(f, "{count:>10}  {event}")?;
+        }
+        writeln!(f, "what the oracle has excused, and why:")?;
+        for excuse in Excuse::ALL {
+            if let Some(count) = self.events.get(excuse.event()) {
+                writeln!(f, "{count:>10}  {}", excuse.event())?;
+            }
         }
         if self.kind == Kind::Combined {
             self.pairs.fmt(f)?;

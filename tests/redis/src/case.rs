@@ -1,6 +1,7 @@
 //! Everything that decides a run, and its file.
 
 use crate::history::Failure;
+use crate::planted::Planted;
 use kvraft::store::DATABASES;
 use kvraft::store::internal::large::Sizes;
 use kvraft::store::internal::{DatabaseLimit, Policy};
@@ -77,6 +78,8 @@ pub struct Case {
     pub(crate) clerk_timeouts_ms: Vec<u64>,
     #[serde(default, skip_serializing_if = "ClerkOptions::is_default")]
     pub(crate) clerks: ClerkOptions,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) planted: Option<Planted>,
 }
 
 /// What else happens in a case with clerks. Chances are in 1,000.

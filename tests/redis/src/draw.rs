@@ -68,6 +68,7 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
         layout: Layout::Strings,
         clerk_timeouts_ms: Vec::new(),
         clerks: ClerkOptions::default(),
+        planted: None,
     };
     match kind {
         Kind::Strings => {}

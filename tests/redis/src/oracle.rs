@@ -20,19 +20,24 @@ mod search;
 mod slots;
 mod waiting;
 
-use crate::case::{Case, Quota};
+use crate::case::{Case, Evicts, Quota};
 use crate::cluster::Run;
+use crate::excuses::Excuse;
 use crate::history::{Conversation, Failure, Request};
 use crate::model::{Action, Effect, MAX_KEY, Spec};
 use labgob::Bytes;
 use labrpc::SimTime;
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The error for a command that a split database lacks.
 pub const SPLIT: &str = "ERR unknown command…SELECT another database";
 
 /// The same for a script.
 const NO_LUA: &str = "ERR unknown script";
+
+/// How often each event has occurred. The oracle adds its excuses.
+type Events = RefCell<BTreeMap<&'static str, u64>>;
 
 /// Something that takes effect at one moment, if at all.
 #[derive(Clone)]
@@ -53,6 +58,7 @@ struct Op {
 struct Facts<'a> {
     case: &'a Case,
     run: &'a Run,
+    events: &'a Events,
     database: u8,
     /// The commands in the database, with their [ends](Conversation::with_ends).
     requests: Vec<(&'a Request, SimTime)>,
@@ -69,6 +75,14 @@ struct Facts<'a> {
 }
 
 impl Facts<'_> {
+    /// Returns whether the condition of an excuse is met, and counts it if so.
+    fn excuses(&self, excuse: Excuse, is_met: bool) -> bool {
+        if is_met {
+            *self.events.borrow_mut().entry(excuse.event()).or_default() += 1;
+        }
+        is_met
+    }
+
     fn has_note(&self, note: &str) -> bool {
         self.run.notes.iter().any(|(it, _)| *it == note)
     }
@@ -86,7 +100,7 @@ impl Facts<'_> {
 }
 
 /// Checks a run. Returns whether the search has come to a result.
-pub fn check(case: &Case, run: &Run) -> Result<bool, Failure> {
+pub fn check(case: &Case, run: &Run, events: &Events) -> Result<bool, Failure> {
     let history = &run.history;
     let databases: BTreeSet<u8> = history.iter().map(|it| it.database).collect();
     let has_long_values = {
@@ -102,6 +116,7 @@ pub fn check(case: &Case, run: &Run) -> Result<bool, Failure> {
         let facts = Facts {
             case,
             run,
+            events,
             database,
             requests: history.iter().flat_map(|it| it.with_ends(run.end)).collect(),
             may_split,
@@ -125,6 +140,10 @@ fn check_database(mut facts: Facts<'_>, history: &[&Conversation]) -> Result<boo
             keys.extend(spec.keys(words).filter(|key| key.len() <= MAX_KEY).cloned());
         }
     }
+    // The model applies these two, so they count once for each database.
+    facts.excuses(Excuse::LateExpiry, !facts.case.is_quiet());
+    let evicts = facts.quota.is_some_and(|it| it.evicts != Evicts::Nothing);
+    facts.excuses(Excuse::AnyVictim, evicts && !facts.has_one_leader());
     let (mut ops, mut copies) = (Vec::new(), Vec::new());
     for (number, conversation) in history.iter().enumerate() {
         connection::read(&facts, number, conversation, &mut ops, &mut copies)?;

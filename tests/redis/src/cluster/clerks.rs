@@ -8,8 +8,9 @@ use super::sockets::Links;
 use super::wires::{Content, Host, Packet, Wires, address};
 use crate::case::{Case, Change, Reach};
 use crate::history::Failure;
+use crate::planted::Planted;
 use crate::words::KEYS;
-use call::{Action, Call, LONG_TIMEOUT, Op};
+use call::{Action, Call, Claim, LONG_TIMEOUT, Op};
 use labrpc::{Instant, NodeId, Rng, SimTime};
 use replicated::client::internal::{Caller, Service, Settings, request_of};
 use replicated::client::{Error, ErrorKind, Value};
@@ -19,6 +20,9 @@ use support::appends::{Appends, Outcome, word};
 use tap::Tap;
 
 const USED_KEYS: usize = 3;
+
+/// What a key counts as, beside its value.
+const KEY_BYTES: usize = 68;
 
 const SCRIPT: &str = "return redis.call('APPEND', KEYS[1], ARGV[1])";
 const FAILING_SCRIPT: &str = "redis.call('APPEND', KEYS[1], ARGV[1]) return {err = ARGV[2]}";
@@ -52,6 +56,8 @@ pub struct Clerks {
 #[derive(Default)]
 struct Key {
     appends: Appends,
+    /// The length of the value if all appends so far are done.
+    max_length: usize,
     /// The words of the scripts that have returned their own error, and so have no length.
     written: Vec<String>,
 }
@@ -115,6 +121,7 @@ impl Clerks {
     }
 
     pub fn on_packet(&mut self, clerk: usize, now: SimTime, packet: Packet) {
+        self.tap.on_arrival(&packet);
         self.all[clerk].links.on_reply(packet.stream, packet.content);
         self.all[clerk].wake_at = now;
     }
@@ -209,6 +216,9 @@ impl Clerk {
         let key = self.rng.below(USED_KEYS as u64) as usize;
         let op = self.draw_op(case);
         let number = keys[key].appends.begin(op == Op::Length);
+        if op != Op::Length {
+            keys[key].max_length += word(number).len();
+        }
         let varies = case.clerks.varies_calls;
         let mut timeout = self.timeout;
         if varies && self.rng.chance(1, 3) {
@@ -294,6 +304,7 @@ impl Clerk {
         wires: &mut Wires,
         now: SimTime,
     ) -> Result<(), String> {
+        let most_data = keys.iter().map(|key| KEY_BYTES + key.max_length).sum();
         for mut call in std::mem::take(&mut self.under_way) {
             let Ok(result) = call.result.try_recv() else {
                 self.under_way.push(call);
@@ -306,12 +317,16 @@ impl Clerk {
             }
             let word = word(call.number);
             let copies = tap.writes.entry((name.into(), word.clone())).or_default();
-            let verdict = match &result {
-                Ok(Value::Integer(length)) if !matches!(call.op, Op::FailingScript(_)) => {
+            let mut judge = |claim| call.judge(&claim, copies, most_data, case, wires, now);
+            let verdict = match (&result, &case.planted) {
+                (Ok(_), Some(Planted::ClerkError(error))) if call.op != Op::Length => {
+                    judge(Claim::planted(error.kind()))
+                }
+                (Ok(Value::Integer(length)), _) if !matches!(call.op, Op::FailingScript(_)) => {
                     Some((Outcome::Length(length.unsigned_abs()), events::ANSWERED))
                 }
-                Ok(_) => None,
-                Err(error) => call.judge(error, copies, case, wires, now),
+                (Ok(_), _) => None,
+                (Err(error), _) => judge(Claim::of(error)),
             };
             let Some((outcome, event)) = verdict else {
                 let facts = format!("the call {word}gets {result:?} without a reason");

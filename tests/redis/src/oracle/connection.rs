@@ -5,6 +5,7 @@ use super::once::Copy;
 use super::pages::Pages;
 use super::refusals::{self, Fate, MAX_COMMAND, WRONG, size};
 use super::{Facts, NO_LUA, Op, SPLIT, waiting};
+use crate::excuses::Excuse;
 use crate::history::{Conversation, Failure, Request};
 use crate::model::{
     self, Action, Effect, Keys, MAX_KEY, Mark, Span, Spec, State, Step, integer, lua,
@@ -130,8 +131,8 @@ impl<'a> Reader<'a, '_> {
             return refusals::check_trouble(self.facts, request);
         }
         if self.facts.case.has_types
-            && self.facts.may_split
             && request.reply().is_some_and(|it| it.is_error(SPLIT) || it.is_error(NO_LUA))
+            && self.facts.excuses(Excuse::SplitDatabase, self.facts.may_split)
         {
             return self.refuse(request, "");
         } else if request.is_for_subscribers() {
@@ -226,14 +227,7 @@ impl<'a> Reader<'a, '_> {
             (false, true) => b'*',
             (false, false) => b'$',
         };
-        // A call with `ONCE` repeats its first answer byte for byte.
-        let has_types = self.facts.case.has_types;
-        let has_two_forms = |name: &Bytes| is(name, "GETDEL") || is(name, "GETEX");
-        let may_be_call = has_types || request.words.get(3).is_some_and(has_two_forms);
-        if may_be_call && is(&request.words[0], "ONCE") {
-            return Ok(());
-        }
-        let is_typed = |null| has_types && null == b'*' && !self.is_resp3;
+        let is_typed = |null| self.facts.case.has_types && null == b'*' && !self.is_resp3;
         if answer.nulls.iter().all(|null| *null == expected || is_typed(*null)) {
             return Ok(());
         }
@@ -377,8 +371,10 @@ impl<'a> Reader<'a, '_> {
             Fate::Unknown => Action::Commands(marks, steps),
             Fate::Answered(Reply::Null) if !marks.is_empty() => {
                 // The keys of a slot that has moved count as changed.
-                if !self.facts.case.changes.is_empty()
-                    || marks.iter().any(|it| self.facts.consumed.contains(&it.0))
+                let facts = self.facts;
+                let is_consumed = marks.iter().any(|it| facts.consumed.contains(&it.0));
+                if facts.excuses(Excuse::WatchMoved, !facts.case.changes.is_empty())
+                    || facts.excuses(Excuse::WatchConsumed, is_consumed)
                 {
                     return Ok(());
                 }

@@ -1,6 +1,7 @@
 //! Decides whether a refusal is allowed, and what it says about its command.
 
 use super::Facts;
+use crate::excuses::Excuse;
 use crate::history::{Failure, Request};
 use crate::model::{Effect, Keys, MAX_VALUE, Mark, Spec, Split, Step, integer, lua};
 use crate::reply::Reply;
@@ -8,6 +9,7 @@ use crate::words::is;
 use kvraft::slots::slot_of;
 use labgob::Bytes;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The property that an answer violates if no state of the keys explains it.
 pub const WRONG: &str = "answer";
@@ -20,6 +22,9 @@ const SHORT_COMMAND: usize = 64 << 10;
 /// Deletions up to this size are taken even while disks are full. Their encoding is a little
 /// longer.
 const SHORT_DELETION: usize = 2_000_000;
+
+/// Servers ask the other groups for news once a second, and the answer takes a moment.
+const NEWS_OF_MOVE: Duration = Duration::from_millis(1_100);
 
 pub const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data";
 const DISK_FULL: &str = "OOM command not allowed: the disks";
@@ -74,9 +79,10 @@ pub(super) fn is_too_much(
     };
     let is_allowed = if reply.is_error(CROWDED) {
         let words = &request.words[if is(&request.words[0], "ONCE") { 3 } else { 0 }..];
-        facts.case.limits.max_input.is_some() && total(room).max(room(words)) > SHORT_COMMAND
+        let is_long = total(room).max(room(words)) > SHORT_COMMAND;
+        facts.excuses(Excuse::LongInput, is_long && facts.case.limits.max_input.is_some())
     } else if reply.is_error("ERR the transaction has more than") {
-        total(room) > MAX_COMMAND
+        facts.excuses(Excuse::LongTransaction, total(room) > MAX_COMMAND)
     } else {
         let is_queued = *reply == Reply::Status("QUEUED".into());
         allow(!is_queued || total(size) <= MAX_COMMAND, request, "the transaction is too large")?;
@@ -91,7 +97,10 @@ pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), 
     // group, have no answer.
     let is_read = request.reply().is_some_and(|it| it.is_error("NOMAJORITY"));
     let may_forget = facts.case.limits.sessions.is_some() && (is_read || facts.may_split);
-    allow(may_forget || facts.case.may_time_out(), request, "there is no fault")
+    let is_excused = facts.excuses(Excuse::Fault, facts.case.has_faults())
+        || facts.excuses(Excuse::LoneServer, facts.case.may_time_out())
+        || facts.excuses(Excuse::ForgottenRound, may_forget);
+    allow(is_excused, request, "there is no fault")
 }
 
 /// Returns what the answer says about some commands. `is_one` tells whether they are in a
@@ -115,21 +124,28 @@ pub(super) fn fate<'a>(
         let is_done =
             |(step, reply): (&Step, &Reply)| step.spec.keys != Keys::None && !reply.is_error("");
         allow(!steps.iter().zip(replies).any(is_done), request, "only a part is refused")?;
-        let is_partial = reply.is_error("…The keys of other groups are deleted");
-        return Ok(if is_partial && !is_one { Fate::Unknown } else { fate });
+        if !is_one && reply.is_error("…The keys of other groups are deleted") {
+            let is_excused = facts.excuses(Excuse::PartlyDeleted, facts.may_split);
+            allow(is_excused, request, "one group has all keys")?;
+            return Ok(Fate::Unknown);
+        }
+        return Ok(fate);
     }
     if reply.is_error("ERR nothing was done:") {
-        allow(steps.iter().any(|it| it.spec.name == lua::GREEDY), request, "it exceeds no limit")?;
+        let is_greedy = steps.iter().any(|it| it.spec.name == lua::GREEDY);
+        allow(facts.excuses(Excuse::GreedyScript, is_greedy), request, "it exceeds no limit")?;
         return Ok(Fate::Refused);
     }
     if reply.is_error(JUST_JOINED) {
         let case = facts.case;
         let may_be_unaware = case.groups > 1 && (case.joined == 1 || case.has_faults());
-        allow(may_be_unaware, request, "its server has known the groups from the start")?;
+        let is_excused = facts.excuses(Excuse::JustJoined, may_be_unaware);
+        allow(is_excused, request, "its server has known the groups from the start")?;
         return Ok(Fate::Refused);
     }
     if reply.is_error("CROSSSLOT") {
-        let is_allowed = facts.may_split && crosses_slots(marks, steps.iter(), is_one);
+        let crosses = facts.may_split && crosses_slots(marks, steps.iter(), is_one);
+        let is_allowed = facts.excuses(Excuse::CrossSlot, crosses);
         allow(is_allowed, request, "it needs no two slots at one moment")?;
         return Ok(Fate::Refused);
     }
@@ -152,17 +168,34 @@ pub(super) fn fate<'a>(
 
 fn check_forgotten(facts: &Facts<'_>, request: &Request) -> Result<(), Failure> {
     let case = facts.case;
-    if case.limits.sessions.is_some() {
+    if facts.excuses(Excuse::ForgottenSession, case.limits.sessions.is_some()) {
         return Ok(());
     }
-    // A group refuses sessions that may be older than the arrival of the slot. Clients begin
-    // before all servers have heard how a third group got its slots.
-    let has_recent_move = !case.changes.is_empty() || case.joined > 2;
-    let may_be_old = case.groups > 1 && (has_recent_move || case.may_time_out());
-    let may_forget = may_be_old || facts.has_long_values || case.limits.reply_bytes.is_some();
-    allow(may_forget, request, "the servers have room for all sessions and answers")?;
     let may_repeat = is(&request.words[0], "ONCE") || case.may_time_out();
-    allow(may_repeat, request, "only the servers have repeated it, and there is no fault")
+    allow(may_repeat, request, "only the servers have repeated it, and there is no fault")?;
+    let may_lack_memory = facts.has_long_values || case.limits.reply_bytes.is_some();
+    let is_excused = facts.excuses(Excuse::OldSession, may_seem_old(facts, request))
+        || facts.excuses(Excuse::ForgottenReply, may_lack_memory);
+    allow(is_excused, request, "the servers have room for all sessions and answers")
+}
+
+/// Returns whether the session of a write may look older than the arrival of its slot. The group
+/// must refuse it then:
+///
+/// 1. A client opens a session, and writes. The reply is lost.
+/// 2. The slot moves, without the sessions. The client repeats the write at the new group.
+///
+/// If a server opens a session before it hears of the move, the new group gets the same request.
+fn may_seem_old(facts: &Facts<'_>, request: &Request) -> bool {
+    let case = facts.case;
+    let Some(moved_at) = facts.run.gauges.moved_at else { return false };
+    let has_moves = !case.changes.is_empty() || case.joined > 2;
+    if case.may_time_out() || has_moves && case.limits.has_long_steps() {
+        return true;
+    }
+    let session = Reply::Bulk(request.words[1].clone());
+    let opening = facts.requests.iter().find(|(it, _)| it.reply() == Some(&session));
+    has_moves && opening.is_none_or(|(it, _)| it.sent < moved_at + NEWS_OF_MOVE)
 }
 
 fn check_room(
@@ -176,23 +209,31 @@ fn check_room(
     let is_shrunk = facts.case.limits.piece_bytes.is_some();
     let is_long = is_long || is_shrunk && may_log_values(steps);
     let is_disk = refusal.is_error(DISK_FULL);
-    allow(stores || is_disk && is_long, request, "it needs no room")?;
-    // The same error says that the log grows faster than snapshots are saved.
-    let may_lag = facts.case.limits.log_limit.is_some() || facts.has_long_values;
-    let may_fill = facts.case.has_faults() || facts.case.limits.disk_bytes.is_some();
-    allow(!is_disk || may_fill || may_lag, request, "no disk is full")?;
+    let needs_room = stores || facts.excuses(Excuse::LongEntry, is_disk && is_long);
+    allow(needs_room, request, "it needs no room")?;
+    let limits = facts.case.limits;
     if is_disk {
+        // The same error says that the log grows faster than snapshots are saved.
+        let may_lag = limits.log_limit.is_some() || facts.has_long_values;
+        let may_fill = facts.case.has_faults() || limits.disk_bytes.is_some();
+        let is_excused = facts.excuses(Excuse::FullDisk, may_fill)
+            || facts.excuses(Excuse::SlowSnapshot, may_lag);
+        allow(is_excused, request, "no disk is full")?;
         return Ok(Fate::Refused);
     }
     let most = most_data(facts, request);
-    if facts.case.limits.max_data.is_some_and(|limit| most >= limit) {
+    if facts.excuses(Excuse::FullStore, limits.max_data.is_some_and(|limit| most >= limit)) {
         return Ok(Fate::Refused);
     }
     let limit = facts.quota.and_then(|it| it.bytes.into_iter().flatten().min());
-    let may_exceed = limit.is_some_and(|limit| most + room(&request.words) > limit);
-    allow(may_exceed, request, "the data is below all limits")?;
+    if facts.excuses(Excuse::OverLimit, limit.is_some() && facts.has_one_leader()) {
+        return Ok(Fate::OverLimit);
+    }
     // A leader that is replaced can refuse a write because of others that are never committed.
-    Ok(if facts.has_one_leader() { Fate::OverLimit } else { Fate::Refused })
+    let may_exceed = limit.is_some_and(|limit| most + room(&request.words) > limit);
+    let is_excused = facts.excuses(Excuse::MaybeOverLimit, may_exceed);
+    allow(is_excused, request, "the data is below all limits")?;
+    Ok(Fate::Refused)
 }
 
 /// Returns how much data a leader may have counted when it began a command: what a server has had

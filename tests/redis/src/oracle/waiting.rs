@@ -4,6 +4,7 @@ use super::refusals::WRONG;
 use super::{Facts, Op, SPLIT};
 use crate::case::HANG;
 use crate::cluster::OCCUPIED_LINK;
+use crate::excuses::Excuse;
 use crate::history::{Conversation, Failure, Request};
 use crate::model::{Action, ORPHANED, Spec, Step, messages};
 use crate::reply::Reply;
@@ -35,12 +36,13 @@ pub(super) fn may_close(facts: &Facts<'_>, conversation: &Conversation, at: usiz
     let may_lag = case.may_time_out() || gets_groups || facts.has_note("installed snapshot");
     // A database may arrive at a server before the old group's last messages do.
     let has_slow_move = !case.changes.is_empty() && case.limits.piece_ms.is_some();
-    let may_miss_message = may_lag || has_slow_move || facts.has_note(OCCUPIED_LINK);
+    let may_miss_message = has_slow_move || facts.has_note(OCCUPIED_LINK);
     let is_subscriber = conversation.requests[..=at].iter().any(Request::is_for_subscribers);
     let waits = rest[0].timeout().is_some() || rest[0].is_for_subscribers();
-    waits && (may_lag || conversation.is_half_closed)
-        || is_subscriber && may_miss_message
-        || earlier.last().is_some_and(|it| it.answer.is_none())
+    earlier.last().is_some_and(|it| it.answer.is_none())
+        || facts.excuses(Excuse::HalfClosed, waits && conversation.is_half_closed)
+        || facts.excuses(Excuse::Lagging, (waits || is_subscriber) && may_lag)
+        || facts.excuses(Excuse::SlowMessages, is_subscriber && may_miss_message)
 }
 
 /// The pop may take an element, and put it back later. It must do so unless its connection or its
@@ -60,16 +62,17 @@ pub(super) fn orphan(
         _ => false,
     });
     let may_forget_reply = facts.case.limits.reply_bytes.is_some() && facts.case.may_time_out();
-    let is_safe = (request.answer.is_some() || conversation.is_closed)
-        && !has_died
-        && facts.case.limits.sessions.is_none()
-        && !may_forget_reply
-        && !facts.may_split;
+    let may_forget = may_forget_reply || facts.case.limits.sessions.is_some();
+    let is_broken = request.answer.is_none() && !conversation.is_closed;
+    let may_lose = facts.excuses(Excuse::LostConnection, is_broken)
+        || facts.excuses(Excuse::LostServer, has_died)
+        || facts.excuses(Excuse::LostReply, may_forget)
+        || facts.excuses(Excuse::LostInSplit, facts.may_split);
     let open = |spec| op(spec, words.clone(), Some(place), request.sent, None);
     let settled = facts
         .run
         .settled
-        .filter(|_| is_safe)
+        .filter(|_| !may_lose)
         .map(|at| op(&ORPHANED[2], words.clone(), None, request.sent, Some(at)));
     [open(&ORPHANED[0]), open(&ORPHANED[1])].into_iter().chain(settled)
 }

@@ -371,7 +371,7 @@ fn two_outages_in_a_row_do_not_make_the_first_large_value_too_large() {
 }
 
 #[test]
-fn a_repeated_getdel_may_keep_the_protocol_of_its_first_copy() {
+fn a_repeated_getdel_has_the_protocol_of_its_connection() {
     passes(include_str!("other_protocol.json"));
 }
 

@@ -3,6 +3,7 @@
 mod combined;
 mod databases;
 mod eviction;
+mod excuses;
 mod failover;
 mod gaps;
 mod moves;
@@ -30,6 +31,7 @@ fn random_cases_pass_and_reach_every_event() {
 }
 
 /// A case with three servers, of which the first one leads.
+#[derive(Clone)]
 struct CaseBuilder(Value);
 
 /// Begins a case with these faults.

@@ -4,6 +4,7 @@ use super::events;
 use super::tap::Copies;
 use crate::case::{Case, Change, Reach};
 use crate::cluster::wires::Wires;
+use crate::excuses::Excuse;
 use labrpc::{Fault, SimTime};
 use replicated::client::{Error, ErrorKind, Value};
 use std::sync::mpsc::Receiver;
@@ -50,6 +51,25 @@ pub struct Call {
     pub result: Receiver<Result<Value, Error>>,
 }
 
+/// What an error of a clerk says. Unlike an [`Error`], a test can make one up.
+pub struct Claim<'a> {
+    kind: ErrorKind,
+    message: &'a str,
+    may_be_done: bool,
+    can_resume: bool,
+}
+
+impl<'a> Claim<'a> {
+    pub fn of(error: &'a Error) -> Self {
+        let (may_be_done, can_resume) = (error.may_be_done(), error.can_resume());
+        Self { kind: error.kind(), message: error.message(), may_be_done, can_resume }
+    }
+
+    pub fn planted(kind: ErrorKind) -> Self {
+        Self { kind, message: "", may_be_done: true, can_resume: true }
+    }
+}
+
 impl Call {
     /// Returns whether the program resumes the call. A full store may never have room again.
     pub fn resumes_after(&self, error: &Error) -> bool {
@@ -57,59 +77,69 @@ impl Call {
     }
 
     /// Returns what an error says about the call, and its event. Returns `None` if the error has
-    /// no reason.
+    /// no reason. `most_data` is the size of the keys if all appends so far are done.
     pub fn judge(
         &self,
-        error: &Error,
+        claim: &Claim<'_>,
         copies: &Copies,
+        most_data: usize,
         case: &Case,
-        wires: &Wires,
+        wires: &mut Wires,
         now: SimTime,
     ) -> Option<(Outcome, &'static str)> {
-        let mut may_be_done = error.may_be_done();
-        let event = match (error.kind(), self.op) {
-            (ErrorKind::Refused, Op::FailingScript(text)) if error.message() == text => {
-                (may_be_done && !error.can_resume()).then_some(events::SCRIPT_ERROR)
+        let Claim { kind, message, mut may_be_done, can_resume } = *claim;
+        let excuse = match (kind, self.op) {
+            (ErrorKind::Refused, Op::FailingScript(text)) if message == text => {
+                let is_final = may_be_done && !can_resume;
+                return is_final.then_some((Outcome::Unknown, events::SCRIPT_ERROR));
             }
             (ErrorKind::Unavailable, _) => {
                 let is_due = self.timeout < LONG_TIMEOUT && now >= self.started_at + self.timeout;
-                (is_due && error.can_resume()).then_some(events::GIVEN_UP)
+                (is_due && can_resume).then_some(Excuse::ClerkTimeout)
             }
             (ErrorKind::Cancelled, _) => match self.last_action {
-                Some(Action::Cancel) if error.can_resume() => Some(events::GIVEN_UP),
-                Some(Action::Release) if self.op == Op::Length => Some(events::GIVEN_UP),
+                Some(Action::Cancel) if can_resume => Some(Excuse::ClerkCancelled),
+                Some(Action::Release) if self.op == Op::Length => Some(Excuse::ClerkCancelled),
                 _ => None,
             },
             (_, Op::Length) => None,
             (ErrorKind::Forgotten, _) => reason_to_forget(copies, case, wires),
-            (ErrorKind::Refused, _) if may_lack_room(error.message(), case) => {
-                // A script may have written before it failed.
-                let is_dead_end = self.op == Op::Append && may_be_done && !error.can_resume();
-                // The refusal is about one copy, and the servers don't know of a duplicate.
-                may_be_done |= case.repeats_between_servers();
-                (!is_dead_end).then_some(events::NO_ROOM)
-            }
+            // Only a script may have written before it failed.
+            (ErrorKind::Refused, Op::Append) if may_be_done && !can_resume => None,
+            (ErrorKind::Refused, _) => reason_to_lack_room(message, most_data, case),
             _ => None,
         }?;
+        wires.note(excuse.event());
+        // The refusal is about one copy, and the servers don't know of a duplicate.
+        if kind == ErrorKind::Refused && !may_be_done && case.repeats_between_servers() {
+            wires.note(Excuse::ClerkDuplicate.event());
+            may_be_done = true;
+        }
         Some(if may_be_done {
-            (Outcome::Unknown, event)
+            (Outcome::Unknown, events::UNKNOWN)
         } else {
             (Outcome::NotDone, events::NOT_DONE)
         })
     }
 }
 
-fn reason_to_forget(copies: &Copies, case: &Case, wires: &Wires) -> Option<&'static str> {
+fn reason_to_forget(copies: &Copies, case: &Case, wires: &Wires) -> Option<Excuse> {
     let is_gone = |group| {
         wires.is_switched_off(case.group(group)[0])
             || copies.was_unreachable && may_be_out_of_reach(group, case)
     };
-    if copies.group.is_some_and(is_gone) {
-        Some(events::GONE)
-    } else if copies.has_met_old_server && !case.changes.is_empty() {
-        Some(events::OLD_SERVER)
-    } else if case.limits.sessions.is_some() || case.limits.reply_bytes.is_some() {
-        Some(events::FORGOTTEN)
+    let has_lost_reply = copies.in_doubt > 0;
+    // A server repeats a request too, if it misses the reply of another server.
+    let may_repeat = has_lost_reply || case.may_time_out() || case.repeats_between_servers();
+    let limits = case.limits;
+    let may_forget = limits.sessions.is_some() || limits.reply_bytes.is_some() && may_repeat;
+    let may_have_moved = copies.has_met_old_server && !case.changes.is_empty();
+    if has_lost_reply && copies.group.is_some_and(is_gone) {
+        Some(Excuse::ClerkGroupGone)
+    } else if may_have_moved && (has_lost_reply || copies.is_forgotten) {
+        Some(Excuse::ClerkOldServer)
+    } else if copies.is_forgotten && may_forget {
+        Some(Excuse::ClerkForgotten)
     } else {
         None
     }
@@ -131,14 +161,17 @@ fn may_be_out_of_reach(group: u16, case: &Case) -> bool {
     restarts_later && case.clerks.reach != Reach::All
 }
 
-fn may_lack_room(error: &str, case: &Case) -> bool {
+fn reason_to_lack_room(error: &str, most_data: usize, case: &Case) -> Option<Excuse> {
     let limits = case.limits;
     if error.contains(FULL_STORE) {
-        return limits.max_data.is_some() || limits.quota.is_some();
+        let quotas = limits.quota.into_iter().flat_map(|it| it.bytes).flatten();
+        let may_be_full = quotas.chain(limits.max_data).any(|limit| most_data >= limit);
+        return may_be_full.then_some(Excuse::ClerkFullStore);
     }
     // A server that has lost its disk reports no room until it may vote again.
     let takes_room = |it: &Fault| matches!(it, Fault::FillDisk { .. } | Fault::LoseDisk { .. });
     let has_bad_disk = case.faults.0.iter().any(|(_, fault)| takes_room(fault));
     let has_small_disk = limits.disk_bytes.is_some() || limits.log_limit.is_some();
-    error.contains(FULL_DISKS) && (has_bad_disk || has_small_disk)
+    let is_excused = error.contains(FULL_DISKS) && (has_bad_disk || has_small_disk);
+    is_excused.then_some(Excuse::ClerkFullDisk)
 }

@@ -2,6 +2,7 @@
 
 pub const ANSWERED: &str = "a clerk gets its reply";
 pub const NOT_DONE: &str = "a clerk says that nothing was done";
+pub const UNKNOWN: &str = "a write of a clerk stays in doubt";
 pub const SCRIPT_ERROR: &str = "a script writes, and imitates an error of the cluster";
 pub const AFTER_TIMEOUT: &str = "a write in doubt is resumed after a timeout";
 pub const AFTER_CANCEL: &str = "a write in doubt is resumed after it was cancelled";
@@ -14,15 +15,11 @@ pub const RECALLED: &str = "a group repeats a lost reply after its slot has move
 pub const REPEATED_WRITE: &str = "a write of a clerk is delivered again";
 pub const REPEATED_BETWEEN: &str = "a request between groups is delivered again";
 pub const REPEATED_WITHIN: &str = "a message within a group is delivered again";
-pub const GIVEN_UP: &str = "unknown: the caller doesn't resume";
-pub const NO_ROOM: &str = "unknown: OOM";
-pub const FORGOTTEN: &str = "unknown: the servers remember little";
-pub const OLD_SERVER: &str = "unknown: a server takes no pins, and slots move";
-pub const GONE: &str = "unknown: the pinned group has left, and is off or out of reach";
 
 pub const CLERK_EVENTS: &[&str] = &[
     ANSWERED,
     NOT_DONE,
+    UNKNOWN,
     SCRIPT_ERROR,
     AFTER_TIMEOUT,
     AFTER_CANCEL,
@@ -35,9 +32,4 @@ pub const CLERK_EVENTS: &[&str] = &[
     REPEATED_WRITE,
     REPEATED_BETWEEN,
     REPEATED_WITHIN,
-    GIVEN_UP,
-    NO_ROOM,
-    FORGOTTEN,
-    OLD_SERVER,
-    GONE,
 ];

@@ -4,6 +4,7 @@
 use super::events;
 use crate::case::{Case, ClerkOptions};
 use crate::cluster::wires::{Content, Host, Packet, Stream, Wires};
+use crate::planted::Planted;
 use crate::reply::Reply;
 use kvraft::store::group::{GroupId, Membership};
 use kvraft_server::link;
@@ -29,6 +30,10 @@ pub struct Copies {
     pub has_met_old_server: bool,
     /// Whether the latest reply to a pinned copy was `NOTSENT`.
     pub was_unreachable: bool,
+    /// How many copies have no reply that tells whether they were done.
+    pub in_doubt: usize,
+    /// Whether a server has said that it doesn't remember the write.
+    pub is_forgotten: bool,
     is_before_join: bool,
     has_lost_reply: bool,
     /// Each copy and each reply, for the text of a failure.
@@ -45,12 +50,15 @@ struct Unanswered {
 
 pub struct Tap {
     options: ClerkOptions,
+    planted: Option<Planted>,
     database: u8,
     group_size: usize,
     rng: Rng,
     groups: BTreeMap<GroupId, u16>,
     pub writes: BTreeMap<WriteId, Copies>,
     unanswered: BTreeMap<Stream, Unanswered>,
+    /// The writes whose results are on their way to a clerk.
+    replies: BTreeMap<Stream, WriteId>,
     /// The requests to deliver again, by their times.
     repeats: BTreeMap<(SimTime, Stream), Vec<u8>>,
     /// The open connections of repeated writes.
@@ -62,12 +70,14 @@ impl Tap {
     pub fn new(case: &Case) -> Self {
         Self {
             options: case.clerks.clone(),
+            planted: case.planted.clone(),
             database: case.database_of(0),
             group_size: case.servers.into(),
             rng: Rng::stream(case.seed, [7, 0, 1]),
             groups: BTreeMap::new(),
             writes: BTreeMap::new(),
             unanswered: BTreeMap::new(),
+            replies: BTreeMap::new(),
             repeats: BTreeMap::new(),
             echoes: BTreeSet::new(),
             last_echo: 0,
@@ -102,6 +112,15 @@ impl Tap {
         }
     }
 
+    /// Notes that a reply has reached its clerk. The wires can still lose one that has passed here.
+    pub fn on_arrival(&mut self, packet: &Packet) {
+        if matches!(&packet.content, Content::Data(bytes) if bytes.ends_with(b"\n"))
+            && let Some(id) = self.replies.remove(&packet.stream)
+        {
+            self.writes.entry(id).or_default().in_doubt -= 1;
+        }
+    }
+
     /// Adds the copies of a write to the text of a failure, if that names its word.
     pub fn explain(&self, key: &str, facts: &str) -> String {
         let write = self.writes.iter().find(|((of, word), _)| of == key && facts.contains(word));
@@ -116,6 +135,8 @@ impl Tap {
 
     pub fn send_for_clerk(&mut self, now: SimTime, mut packet: Packet, wires: &mut Wires) {
         let stream = packet.stream;
+        // A clerk that closes a connection ignores the reply.
+        self.replies.remove(&stream);
         if let Content::Data(bytes) = &mut packet.content {
             if self.is_old(stream) {
                 hide(bytes, "script-errors");
@@ -145,6 +166,12 @@ impl Tap {
             (Content::Data(bytes), Host::Clerk(_)) => {
                 if self.is_old(stream) {
                     hide(bytes, "routes_version");
+                }
+                if let Some(Planted::ClerkReply(line)) = &self.planted
+                    && self.unanswered.contains_key(&stream)
+                    && bytes.starts_with(b":")
+                {
+                    *bytes = format!("{line}\r\n").into();
                 }
                 if self.loses_reply(now, stream, bytes, membership, wires) {
                     // A slot can move before the clerk notices that.
@@ -188,6 +215,7 @@ impl Tap {
         let is_old = self.is_old(stream);
         let copies = self.writes.entry(id.clone()).or_default();
         copies.has_met_old_server |= is_old;
+        copies.in_doubt += 1;
         let head = words[..=words.len() - command.len()].join(" ");
         let _ = write!(copies.log, "\n  {now} to {}: {head}", stream.server);
         if let Some((owner, ..)) = pin {
@@ -221,10 +249,16 @@ impl Tap {
         if wires.has_faults && !is_refused {
             self.maybe_repeat(now, stream, &copy.bytes, self.options.repeated_writes);
         }
+        if !is_lost && !reply.starts_with("-UNKNOWN outcome: no majority") {
+            self.replies.insert(stream, copy.id.clone());
+        }
         let copies = self.writes.entry(copy.id).or_default();
         let verb = if is_lost { "lost from" } else { "from" };
         let _ = write!(copies.log, "\n  {now} {verb} {}: {reply:.50}", stream.server);
         let is_done = reply.starts_with(':');
+        if !is_lost {
+            copies.is_forgotten |= reply.starts_with("-UNKNOWN outcome: the servers remember");
+        }
         if is_lost {
             copies.has_lost_reply |= is_done;
         } else if let Some((slot, number)) = copy.pin {
