@@ -25,6 +25,7 @@ pub mod watched;
 
 use crate::answer::{Answer, Built, Guarantee};
 use crate::mailbox::OnceId;
+use crate::repeated;
 use crate::scripts::cache::must_precede_later_scripts;
 use crate::shared::{Shared, has_command_for_all_keys};
 use commands::{Commands, emptied};
@@ -286,6 +287,7 @@ impl Batch {
             self.on_split(shared);
         }
         let (first, mut commands) = (self.answered, 0);
+        let start = writer.output.len();
         while let Some(item) = self.items.get(self.answered).filter(|item| !self.is_pending(item)) {
             let responses = &self.commands.responses()[item.places.clone()];
             if self.marks_script_errors
@@ -302,6 +304,11 @@ impl Batch {
             self.answered += 1;
         }
         if self.answered == self.items.len() {
+            if self.once.is_some()
+                && let [item] = &self.items[..]
+            {
+                repeated::translate_for(&self.commands[item.places.clone()], writer, start);
+            }
             self.clear();
         } else {
             // Long values would stay in memory until the last request.

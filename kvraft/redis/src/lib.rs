@@ -32,7 +32,7 @@
 //! | `flushes` | refuses and logs the flushes of scripts |
 //! | `draft` | what a command gets at the leader |
 //! | `lua`, `no_lua` | the interpreter for scripts, and its stub without the feature `types` |
-//! | `answer`, `sweep` | make the answers from the responses of the store |
+//! | `answer`, `sweep`, `repeated` | make the answers from the responses of the store |
 //! | `locks`, `times` | translate lock scripts and TTLs for the store |
 //! | `shared`, `scripts`, [`cursors`] | what all connections of a server share |
 //! | `clients`, `mailbox` | who is connected, and what the hub has for each client |
@@ -80,6 +80,7 @@ mod mailbox;
 mod meaning;
 mod path;
 mod quotas;
+mod repeated;
 mod requests;
 mod scripts;
 mod sentinel;

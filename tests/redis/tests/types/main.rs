@@ -8,6 +8,7 @@ mod failover;
 mod gaps;
 mod moves;
 mod paths;
+mod protocols;
 mod rounds;
 mod rows;
 mod thaws;

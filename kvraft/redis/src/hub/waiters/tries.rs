@@ -6,6 +6,7 @@ use crate::answer::Answer;
 use crate::draft::reply::is_null;
 use crate::hub::operations::{Next, OperationKind, Operations, call};
 use crate::mailbox::{Notifier, WaiterId};
+use crate::repeated;
 use kvraft_resp::{ErrorReply, Writer};
 use kvraft_rsm::{NoAnswer, Outcome};
 use kvraft_store::Response;
@@ -88,6 +89,14 @@ impl Waiters {
             // A refusal says that nothing was done, but the stray copy may yet take an element.
             _ if waiter.has_duplicate_in_flight && matches!(outcome, Outcome::Refused(_)) => {
                 self.answer(id, notifier, |writer| writer.error(ErrorReply::UnknownOutcome.text()));
+            }
+            response if waiter.once.is_some() => {
+                let words = waiter.call.words.clone();
+                self.answer(id, notifier, |writer| {
+                    let start = writer.output.len();
+                    Answer::write_reply(response, writer);
+                    repeated::translate(&words, writer, start);
+                });
             }
             response => self.answer(id, notifier, |writer| Answer::write_reply(response, writer)),
         }
