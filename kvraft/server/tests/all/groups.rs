@@ -100,19 +100,25 @@ fn a_store_grows_and_shrinks_while_clients_write() {
     std::thread::scope(|scope| {
         let counter = scope.spawn(|| {
             let mut client = machine.client(1);
-            let mut count = 0;
+            let (mut count, mut in_doubt) = (0, 0);
             while !is_done.load(Ordering::Relaxed) {
+                let answer = client.ask("INCR foo");
                 // A busy machine may need longer than a server waits.
-                let (answer, next) = (client.ask("INCR foo"), count + 1);
-                count = if answer.starts_with("UNKNOWN") { return None } else { next };
-                assert_eq!(answer, count.to_string());
+                if answer.starts_with("UNKNOWN") {
+                    in_doubt += 1;
+                    continue;
+                }
+                let (next, expected) = (count + 1, count + 1..=count + 1 + in_doubt);
+                count = answer.parse::<u64>().expect(&answer);
+                assert!(expected.contains(&count), "{count} is not in {expected:?}");
+                in_doubt -= count - next;
                 if !support::long::is_on() {
                     // Otherwise this client would keep a core busy until all slots have moved.
                     #[expect(clippy::disallowed_methods, reason = "the servers are real")]
                     std::thread::sleep(std::time::Duration::from_millis(5));
                 }
             }
-            Some(count)
+            count..=count + in_doubt
         });
         let change = scope.spawn(|| {
             succeeds(&format!("{} --force", machine.join(2, 1)), "All slots are in their places");
@@ -126,9 +132,9 @@ fn a_store_grows_and_shrinks_while_clients_write() {
         let changed = change.join();
         is_done.store(true, Ordering::Relaxed);
         changed.unwrap();
-        if let Some(count) = counter.join().unwrap() {
-            assert_eq!(client.ask("GET foo"), count.to_string());
-        }
+        let expected = counter.join().unwrap();
+        let count = client.ask("GET foo").parse().unwrap();
+        assert!(expected.contains(&count), "{count} is not in {expected:?}");
     });
     assert!(client.ask(&format!("SCAN {old_cursor}")).contains("Start again"));
     stop(first);
