@@ -19,7 +19,7 @@ mod table;
 
 pub use collections::{ORPHANED, TYPED};
 pub use keys::matches;
-pub use limits::{LastUse, Limit};
+pub use limits::{LastUse, Limit, PipelineId};
 pub use scripts::{RELEASE_TEXT, SCRIPTS};
 pub use sightings::Sighting;
 pub use table::{COMMANDS, Effect, Keys, Spec, Split};
@@ -63,6 +63,8 @@ pub struct State {
     taken: BTreeMap<Bytes, Vec<Bytes>>,
     /// The [messages] that each subscription will still get.
     due: BTreeMap<[Bytes; 2], Vec<Bytes>>,
+    /// A [unit](limits) that exceeds the limit, and must go on with its pipeline.
+    unit: Option<(PipelineId, Writes)>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -131,6 +133,10 @@ pub fn outcomes(
     span: Span,
     limit: Option<&Limit>,
 ) -> Vec<State> {
+    if state.unit.as_ref().is_some_and(|unit| Some(unit.0) != limit.and_then(|it| it.pipeline)) {
+        return Vec::new();
+    }
+    let limit = limit.filter(|_| state.is_within_unit() || action.may_write());
     let (mut states, mut choices) = (Vec::new(), Vec::new());
     loop {
         let mut call = Call { state: state.clone(), span, choices, ..Call::default() };
@@ -145,20 +151,18 @@ pub fn outcomes(
         if let Some(limit) = limit {
             call.has_limit = true;
             call.lowest_limit = limit.bytes.iter().flatten().min().copied();
-            call.writes.size_before = call.state.size();
+            match call.state.unit.take() {
+                Some((_, writes)) => call.writes = writes,
+                None => call.writes.size_before = call.state.size(),
+            }
         }
         if call.act(action) {
-            let new = match (action, limit) {
-                (Action::Commands(_, steps), Some(limit)) => {
-                    Database::new(&call, steps, limit).outcomes()
-                }
-                (Action::Refused(steps), Some(limit))
-                    if Database::new(&call, steps, limit).may_refuse() =>
-                {
-                    return vec![state.clone()];
-                }
+            let database = limit.map(|limit| Database::new(&call, action.steps(), limit));
+            let new = match (action, database) {
+                (Action::Refused(_), Some(it)) if it.may_refuse() => return vec![state.clone()],
                 (Action::Refused(_), _) => Vec::new(),
-                _ => vec![call.state],
+                (_, Some(database)) => database.outcomes(),
+                (_, None) => vec![call.state],
             };
             for state in new {
                 if !states.contains(&state) {
@@ -173,7 +177,24 @@ pub fn outcomes(
     }
 }
 
+impl Action {
+    pub fn steps(&self) -> &[Step] {
+        match self {
+            Self::Commands(_, steps) | Self::Refused(steps) => steps,
+            Self::Watch(_) | Self::Prevented(_) => &[],
+        }
+    }
+
+    pub fn may_write(&self) -> bool {
+        self.steps().iter().any(|step| step.spec.effect != Effect::Reads)
+    }
+}
+
 impl State {
+    pub fn is_within_unit(&self) -> bool {
+        self.unit.is_some()
+    }
+
     pub fn value(&self, key: &[u8]) -> Option<&Bytes> {
         self.entries.get(key).map(|entry| &entry.value)
     }

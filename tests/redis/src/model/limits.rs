@@ -1,5 +1,8 @@
 //! What the limit of a database does after each *unit*: a command, a transaction or a script. The
 //! rules are those of `docs/operate/EVICTION.md`.
+//!
+//! Neighbours in a pipeline can form one unit, unless they use collections or Lua. No other client
+//! sees the states between them, so only the last one must keep the limit.
 
 use super::sizes::Size;
 use super::{Call, Effect, State, Step};
@@ -24,7 +27,14 @@ pub struct Limit {
     pub evicts: Evicts,
     /// Empty if the leader may not know the order of use.
     pub last_uses: BTreeMap<Bytes, LastUse>,
+    /// `None` if the action can't share a unit with its neighbours.
+    pub pipeline: Option<PipelineId>,
+    /// Whether such a neighbour follows it.
+    pub may_go_on: bool,
 }
+
+/// The number of a connection, and when it has sent a pipeline.
+pub type PipelineId = (usize, SimTime);
 
 /// Between which times a key was last used.
 #[derive(Clone, Copy)]
@@ -34,7 +44,7 @@ pub struct LastUse {
 }
 
 /// What a unit has done so far.
-#[derive(Default)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Writes {
     pub size_before: Size,
     pub keys: Vec<Bytes>,
@@ -180,6 +190,15 @@ impl<'a> Database<'a> {
                 states.push(state);
             }
         }
+        let most = self.call.writes.size_before.most.max(self.size_without(0).most);
+        let is_over = self.call.lowest_limit.is_some_and(|bytes| most > bytes);
+        if let Some(pipeline) = self.limit.pipeline
+            && self.limit.may_go_on
+            && is_over
+        {
+            let unit = Some((pipeline, self.call.writes.clone()));
+            states.push(State { unit, ..self.call.state.clone() });
+        }
         states
     }
 
@@ -190,6 +209,10 @@ impl<'a> Database<'a> {
         }
         let freed: usize = self.members(victims).map(|it| it.size.most).sum();
         if freed >= self.growth.least + CATCH_UP {
+            return true;
+        }
+        // If no eviction can reach the limit, a worker's margin needs none.
+        if self.fixed.most > bytes && left <= self.with_margin(bytes) {
             return true;
         }
         // Above a lowered limit, a unit that frees as much as it adds doesn't grow the database.

@@ -2,7 +2,8 @@
 //! of an operation, and when each key was last used.
 
 use super::{Facts, Op};
-use crate::model::{Action, Effect, LastUse, Limit, Step};
+use crate::excuses::Excuse;
+use crate::model::{Action, LastUse, Limit, PipelineId, Step, TYPED};
 use crate::reply::Reply;
 use crate::words::is;
 use labgob::Bytes;
@@ -22,10 +23,19 @@ const USES: &[&str] = &[
 /// Returns the limit that one of these operations must keep, if any.
 pub(super) fn limit_for(facts: &Facts<'_>, ops: &[Op], op: &Op) -> Option<Limit> {
     let quota = facts.quota.filter(|_| !facts.is_checked_by_slot())?;
-    let (Action::Commands(_, steps) | Action::Refused(steps)) = &op.action else { return None };
-    if steps.iter().all(|step| step.spec.effect == Effect::Reads) {
+    let pipeline = pipeline_of(op);
+    let mut follows_write = false;
+    let mut may_go_on = false;
+    if pipeline.is_some() {
+        for other in ops.iter().filter(|it| it.sent == op.sent && pipeline_of(it) == pipeline) {
+            follows_write |= other.place < op.place && other.action.may_write();
+            may_go_on |= other.place >= op.place && !std::ptr::eq(other, op);
+        }
+    }
+    if !op.action.may_write() && !follows_write {
         return None;
     }
+    facts.excuses(Excuse::Neighbours, may_go_on && op.action.may_write());
     let answered = op.answered.unwrap_or(facts.run.end);
     let leaders = facts.run.gauges.leaders(op.sent, answered);
     let mut bytes: BTreeSet<_> = leaders.map(|it| quota.bytes_at(it)).collect();
@@ -40,7 +50,18 @@ pub(super) fn limit_for(facts: &Facts<'_>, ops: &[Op], op: &Op) -> Option<Limit>
             last_uses.insert(key.clone(), LastUse { earliest, latest });
         }
     }
-    Some(Limit { bytes, evicts: quota.evicts, last_uses })
+    Some(Limit { bytes, evicts: quota.evicts, last_uses, pipeline, may_go_on })
+}
+
+/// Returns the pipeline of an operation that can share a unit with its neighbours.
+fn pipeline_of(op: &Op) -> Option<PipelineId> {
+    let is_alone = |Step { spec, .. }: &Step| {
+        spec.name.starts_with('$') || TYPED.iter().any(|it| it.name == spec.name)
+    };
+    let may_share = matches!(op.action, Action::Commands(..) | Action::Prevented(_))
+        && op.is_in_session
+        && !op.action.steps().iter().any(is_alone);
+    may_share.then_some((op.place?.0, op.sent))
 }
 
 fn last_certain_use(ops: &[Op], key: &Bytes, before: SimTime) -> SimTime {

@@ -2,7 +2,7 @@
 
 use super::Facts;
 use crate::excuses::Excuse;
-use crate::history::{Failure, Request};
+use crate::history::{Conversation, Failure, Request};
 use crate::model::{Effect, Keys, MAX_VALUE, Mark, Spec, Split, Step, integer, lua};
 use crate::reply::Reply;
 use crate::words::is;
@@ -226,14 +226,34 @@ fn check_room(
         return Ok(Fate::Refused);
     }
     let limit = facts.quota.and_then(|it| it.bytes.into_iter().flatten().min());
+    let may_exceed = limit.is_some_and(|limit| most + room(&request.words) > limit);
+    if facts.excuses(Excuse::RefusedTogether, may_exceed && may_share_refusal(facts, request)) {
+        return Ok(Fate::Refused);
+    }
     if facts.excuses(Excuse::OverLimit, limit.is_some() && facts.has_one_leader()) {
         return Ok(Fate::OverLimit);
     }
     // A leader that is replaced can refuse a write because of others that are never committed.
-    let may_exceed = limit.is_some_and(|limit| most + room(&request.words) > limit);
     let is_excused = facts.excuses(Excuse::MaybeOverLimit, may_exceed);
     allow(is_excused, request, "the data is below all limits")?;
     Ok(Fate::Refused)
+}
+
+/// Returns whether a command's pipeline has another refusal, at a server without the database's
+/// limit. That server takes the store to be full, and doesn't try the writes one by one.
+fn may_share_refusal(facts: &Facts<'_>, request: &Request) -> bool {
+    let is_own = |other: &Request| std::ptr::eq(other, request);
+    let may_be_refused = |other: &Request| match other.reply() {
+        Some(Reply::Array(replies)) => replies.iter().any(|it| it.is_error(STORE_FULL)),
+        reply => reply.is_none_or(|it| it.is_error(STORE_FULL)),
+    };
+    facts.run.history.iter().any(|Conversation { server, requests, .. }| {
+        facts.quota.is_some_and(|it| it.bytes_at(*server).is_none())
+            && requests.iter().any(is_own)
+            && requests
+                .iter()
+                .any(|it| it.sent == request.sent && !is_own(it) && may_be_refused(it))
+    })
 }
 
 /// Returns how much data a leader may have counted when it began a command: what a server has had

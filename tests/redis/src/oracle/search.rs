@@ -301,6 +301,9 @@ impl<'a> Search<'a> {
     /// Appends one of the next operations that is a read, and fits. It loses nothing by being done
     /// now.
     fn with_read(&self, node: &Node, next: &[usize], tries: &mut usize) -> Option<Node> {
+        if node.state.is_within_unit() {
+            return None;
+        }
         for &number in next.iter().filter(|it| self.answered[**it].op.is_read()) {
             *tries += 1;
             if self.answered[number].outcomes(node).contains(&node.state) {

@@ -143,6 +143,14 @@ fn row(excuse: Excuse) -> Row {
             .faulty()
             .quota(530, "nothing")
             .unless(|it| it.quota(520, "nothing")),
+        Excuse::RefusedTogether => replies("APPEND b v^200;SET a 1 XX", FULL_STORE)
+            .with("servers", 3.into())
+            .quota(100, "nothing")
+            .unless(|mut it| {
+                it.0["limits"]["quota"]["bytes"][1] = Value::Null;
+                it.0["clients"][0][0]["server"] = 1.into();
+                it
+            }),
         Excuse::PartlyDeleted => replies("UNLINK a b", PARTLY)
             .faulty()
             .limit("piece_bytes", 64)
@@ -196,6 +204,10 @@ fn row(excuse: Excuse) -> Row {
             .quota(140, "all_keys")
             .plant(json!({"command": ["GET", "GET b"]}))
             .unless(CaseBuilder::faulty),
+        Excuse::Neighbours => sends("SET a v^35|DEL a")
+            .quota(100, "nothing")
+            .plant(json!({"command": ["SET", "SET a v^36"]}))
+            .unless(|it| it.instead(0, "SET a v^35;DEL a")),
         Excuse::ClerkTimeout => clerk_says("unavailable").unless_real(|it| {
             it.with("clerk_timeouts_ms", json!([100])).with("faults", json!(["50ms pause n0"]))
         }),
