@@ -126,6 +126,7 @@ fn a_search_says_what_it_has_left_out() {
     for wrong in ["lab3 search shardkv", "lab3 search --replay cut:9,lose:2", "rsm search"] {
         assert_eq!(designs(wrong).0, 2, "{wrong}");
     }
+    assert_eq!(designs("lab3 search --replay lose:9999").0, 2, "no message has this number");
 }
 
 #[test]

@@ -16,6 +16,9 @@ use std::fs;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 
+const NOT_REPLAYED: &str = "none of these deviations has happened, so the run proves nothing. \
+    After a change of the code, messages have other numbers: search again";
+
 #[derive(Debug, Args)]
 pub struct Arguments {
     /// kv, shardmaster or shardkv; needed only if this program has several
@@ -212,6 +215,9 @@ impl Search<'_> {
             writeln!(console.out, "  open {} in a browser", path.display())?;
         }
         let Err(failure) = &report.outcome else {
+            if number == 0 && replay.as_ref().is_some_and(|it| *it != Deviations::default()) {
+                return Err(bad(NOT_REPLAYED.into()));
+            }
             let advice = match replay {
                 Some(_) => "After a change of the code, messages have other numbers: search again",
                 None => "It failed the first time, so the code is not deterministic",
