@@ -26,7 +26,7 @@ pub enum Kind {
     Combined,
     /// The stores and faults of all other kinds, with the clerks of `replicated` as clients.
     Clerks,
-    /// Cases of the first four kinds, in which a database has a limit.
+    /// Caches, and cases of the first four kinds, in which a database has a limit.
     Eviction,
 }
 

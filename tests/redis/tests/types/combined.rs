@@ -360,6 +360,7 @@ fn a_save_begins_again_after_a_needless_fetch() {
     passes(include_str!("needless_fetch.json"));
 }
 
+/// Otherwise the write behind the `SELECT` would go to the wrong database.
 #[test]
 fn a_select_without_a_majority_may_close_a_connection_that_is_in_use() {
     passes(include_str!("failed_select.json"));
