@@ -41,6 +41,15 @@ fn simulations_of_protocols() {
     token_ring::saved_cases_are_replayed();
 }
 
+/// A replay of 0.6.0 also passes if its faults don't happen. Only its output tells.
+#[test]
+fn the_faults_of_saved_cases_happen() {
+    let mut test = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = test.args(["--exact", "simulations_of_protocols", "--nocapture"]).output();
+    let text = String::from_utf8(output.unwrap().stdout).unwrap();
+    assert!(text.contains("had 1 of 1 deviation") && text.contains("had 8 of 8 "), "{text}");
+}
+
 #[test]
 fn scripts_on_test_clusters() {
     let _promise = Promise("scripts of users run on the labs' test clusters");
