@@ -1,6 +1,7 @@
 //! Everything that decides a run, and its file.
 
 use crate::history::Failure;
+use crate::planted::Planted;
 use kvraft::store::DATABASES;
 use kvraft::store::internal::large::Sizes;
 use kvraft::store::internal::{DatabaseLimit, Policy};
@@ -25,7 +26,7 @@ pub enum Kind {
     Combined,
     /// The stores and faults of all other kinds, with the clerks of `replicated` as clients.
     Clerks,
-    /// Cases of the first four kinds, in which a database has a limit.
+    /// Caches, and cases of the first four kinds, in which a database has a limit.
     Eviction,
 }
 
@@ -77,6 +78,8 @@ pub struct Case {
     pub(crate) clerk_timeouts_ms: Vec<u64>,
     #[serde(default, skip_serializing_if = "ClerkOptions::is_default")]
     pub(crate) clerks: ClerkOptions,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) planted: Option<Planted>,
 }
 
 /// What else happens in a case with clerks. Chances are in 1,000.
@@ -171,6 +174,13 @@ pub struct Quota {
     pub evicts: Evicts,
 }
 
+impl Quota {
+    /// Returns the limit at a server.
+    pub fn bytes_at(&self, server: NodeId) -> Option<usize> {
+        self.bytes[server.index() % self.bytes.len()]
+    }
+}
+
 /// The keys that a database may lose.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -184,13 +194,13 @@ pub enum Evicts {
 impl Limits {
     /// Returns the `--database-limit` of a server.
     pub fn database_limit(&self, server: NodeId) -> Option<DatabaseLimit> {
-        let Quota { database, bytes, evicts } = self.quota?;
+        let quota @ Quota { database, evicts, .. } = self.quota?;
         let policy = match evicts {
             Evicts::Nothing => Policy::NoEviction,
             Evicts::AllKeys => Policy::AllKeysLru,
             Evicts::Volatile => Policy::VolatileLru,
         };
-        Some(DatabaseLimit { database, bytes: bytes[server.index() % bytes.len()]?, policy })
+        Some(DatabaseLimit { database, bytes: quota.bytes_at(server)?, policy })
     }
 
     /// Returns the sizes above which commands are large.

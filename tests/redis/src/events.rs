@@ -86,6 +86,7 @@ const WITH_MOVES: &[&str] = &[
 const COMBINED: &[&str] = &[
     "abandons pieces",
     "database is copied",
+    "evicts keys",
     "hands over",
     "makes way",
     "waits for a sync",

@@ -15,7 +15,7 @@ fn random_cases_pass_and_combine_every_pair() {
     });
     assert_eq!(summary.missing_pairs(), [""; 0]);
     assert_eq!(summary.missing_events(), [""; 0]);
-    assert!(summary.undecided.len() <= 16, "not decided: {:?}", summary.undecided);
+    assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
 }
 
 /// Begins a case whose pieces have 64 bytes.
@@ -360,6 +360,7 @@ fn a_save_begins_again_after_a_needless_fetch() {
     passes(include_str!("needless_fetch.json"));
 }
 
+/// Otherwise the write behind the `SELECT` would go to the wrong database.
 #[test]
 fn a_select_without_a_majority_may_close_a_connection_that_is_in_use() {
     passes(include_str!("failed_select.json"));
@@ -371,7 +372,7 @@ fn two_outages_in_a_row_do_not_make_the_first_large_value_too_large() {
 }
 
 #[test]
-fn a_repeated_getdel_may_keep_the_protocol_of_its_first_copy() {
+fn a_repeated_getdel_has_the_protocol_of_its_connection() {
     passes(include_str!("other_protocol.json"));
 }
 
