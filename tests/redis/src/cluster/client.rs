@@ -9,7 +9,6 @@ use crate::words::{encode, is, words};
 use labgob::Bytes;
 use labrpc::{NodeId, SimTime};
 use std::collections::VecDeque;
-use std::mem;
 use std::time::Duration;
 
 /// The pause after a server has refused the connection, or the commands of a client that insists.
@@ -45,7 +44,8 @@ struct Line {
     is_accepted: bool,
     /// Whether a pipeline is under way.
     is_busy: bool,
-    has_retracted: bool,
+    /// The first of the commands that were [retracted](Client::retract).
+    retracted: Option<Request>,
     input: Vec<u8>,
     answered: usize,
     cursor: Bytes,
@@ -97,10 +97,11 @@ impl Client {
         let (Some(line), Some(conversation)) = (&mut self.line, self.history.last_mut()) else {
             return false;
         };
-        let has_any = line.stream == stream
-            && conversation.requests.extract_if(line.answered.., |it| it.sent > after).count() > 0;
-        line.has_retracted |= has_any;
-        has_any
+        let is_late = |it: &Request| it.sent > after;
+        let first = conversation.requests[line.answered..].iter().position(is_late);
+        let Some(first) = first.filter(|_| line.stream == stream) else { return false };
+        line.retracted = conversation.requests.drain(line.answered + first..).next();
+        true
     }
 
     /// Returns the write that it has sent to give it up, if it still waits for that.
@@ -154,7 +155,7 @@ impl Client {
             stream,
             is_accepted,
             is_busy,
-            has_retracted: false,
+            retracted: None,
             input,
             answered,
             cursor: "0".into(),
@@ -271,11 +272,11 @@ impl Client {
                 last.messages.push((now, message));
                 continue;
             }
-            let request = conversation.requests.get_mut(line.answered);
-            // A leader whose disks are full refuses a retracted write when it arrives.
-            if request.is_none() && reply.is_error("OOM") && mem::take(&mut line.has_retracted) {
-                continue;
+            // A full leader refuses a write when it arrives. The oracle judges that like any refusal.
+            if line.answered == conversation.requests.len() && reply.is_error("OOM") {
+                conversation.requests.extend(line.retracted.take());
             }
+            let request = conversation.requests.get_mut(line.answered);
             let request = request.ok_or_else(|| format!("{reply} answers no command"))?;
             match &reply {
                 Reply::Bulk(name) if is(&request.words[0], "SESSION") => {

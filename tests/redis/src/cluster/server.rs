@@ -318,7 +318,7 @@ impl Node {
                     machine.step_of(server, cx, Process::on_synced);
                 }
                 Event::Packets(packets) => {
-                    self.connections.on_packets(&mut **frontend, packets, cx.now)
+                    self.connections.on_packets(&mut **frontend, packets, cx.now);
                 }
             }
         }
