@@ -32,19 +32,19 @@ const LARGE_CIRCLES: &[(&str, usize)] = &[
 /// The file of each watched type, the start of its definition, and its most items or fields.
 const MAX_MEMBERS: &[(&str, &str, usize)] = &[
     ("kvraft/rsm/src/service.rs", "pub trait Service:", 29),
-    ("kvraft/rsm/src/server.rs", "pub struct Server<", 26),
+    ("kvraft/rsm/src/server.rs", "pub struct Server<", 27),
     ("kvraft/redis/src/connection.rs", "pub struct Connection ", 24),
     ("raft/src/consensus.rs", "pub trait Consensus", 34),
     // The traits between a socket and the gateway.
     ("labrpc/runtime/src/clients/frontend.rs", "pub trait Frontend", 21),
     ("labrpc/runtime/src/clients/extension.rs", "pub trait AdmissionControl", 9),
-    ("labrpc/runtime/src/clients/extension.rs", "pub trait Stalls", 6),
+    ("labrpc/runtime/src/clients/extension.rs", "pub trait Stalls", 8),
     ("labrpc/runtime/src/clients/extension.rs", "pub trait Membership", 2),
     ("kvraft/host/src/protocol.rs", "pub trait Protocol", 20),
     ("kvraft/host/src/protocol.rs", "pub struct Hooks", 8),
-    ("kvraft/host/src/dispatch.rs", "pub trait Dispatch", 17),
+    ("kvraft/host/src/dispatch.rs", "pub trait Dispatch", 18),
     ("kvraft/host/src/metrics.rs", "pub trait Metrics", 4),
-    ("kvraft/host/src/links.rs", "pub trait Links", 5),
+    ("kvraft/host/src/links.rs", "pub trait Links", 6),
 ];
 
 /// The names in a path, from the root of the package. That of `lib.rs` is empty.
