@@ -382,7 +382,7 @@ mod tests {
     fn a_running_server_adds_authorities_and_drops_none() {
         let [own, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         for folder in [&own, &other] {
-            crate::create_certificates(folder.path(), &[Vec::new()]).unwrap();
+            crate::certificates::create_certificates(folder.path(), &[Vec::new()]).unwrap();
         }
         let certificates = Certificates::load(own.path(), 0).unwrap();
         std::fs::copy(other.path().join(AUTHORITY), own.path().join(AUTHORITY)).unwrap();
@@ -393,7 +393,7 @@ mod tests {
     fn a_running_server_takes_a_new_certificate_once_it_has_its_key_and_its_authority() {
         let [own, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         for folder in [&own, &other] {
-            crate::create_certificates(folder.path(), &[Vec::new()]).unwrap();
+            crate::certificates::create_certificates(folder.path(), &[Vec::new()]).unwrap();
         }
         let certificates = Certificates::load(own.path(), 0).unwrap();
         let chain = || certificates.configs(Duration::ZERO).chain;
@@ -411,7 +411,7 @@ mod tests {
     #[test]
     fn clients_may_use_tls_1_2_but_servers_may_not() {
         let folder = tempfile::tempdir().unwrap();
-        crate::create_certificates(folder.path(), &[Vec::new()]).unwrap();
+        crate::certificates::create_certificates(folder.path(), &[Vec::new()]).unwrap();
         let certificates = Certificates::load(folder.path(), 0).unwrap();
         let connect = |server: io::Result<_>| connect_with_tls_1_2(folder.path(), server.unwrap());
         assert_eq!(connect(certificates.accept_client()), Ok(()));

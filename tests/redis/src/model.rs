@@ -12,7 +12,7 @@ mod limits;
 pub mod lua;
 pub mod messages;
 mod scripts;
-mod sightings;
+pub mod sightings;
 mod sizes;
 mod strings;
 mod table;
@@ -21,7 +21,6 @@ pub use collections::{ORPHANED, TYPED};
 pub use keys::matches;
 pub use limits::{LastUse, Limit, PipelineId};
 pub use scripts::{RELEASE_TEXT, SCRIPTS};
-pub use sightings::Sighting;
 pub use table::{COMMANDS, Effect, Keys, Spec, Split};
 
 use crate::reply::Reply;

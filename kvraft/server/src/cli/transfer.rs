@@ -9,6 +9,7 @@ mod changes;
 mod cluster_mode;
 mod copy;
 mod databases;
+mod direction;
 mod estimate;
 mod key;
 mod link;
@@ -38,23 +39,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use target::Target;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
-    /// From Redis to the cluster.
-    Import,
-    Export,
-}
-
-impl Direction {
-    fn name(self) -> &'static str {
-        if self == Self::Import { "import" } else { "export" }
-    }
-
-    /// Returns what messages call the target.
-    fn target(self) -> &'static str {
-        if self == Self::Import { "the cluster" } else { "Redis" }
-    }
-}
+pub use direction::Direction;
 
 // The options of both commands.
 #[derive(clap::Args)]

@@ -2,7 +2,7 @@
 
 use super::server::Node;
 use crate::case::Case;
-use crate::model::Sighting;
+use crate::model::sightings::Sighting;
 use kvraft::rsm::Stamp;
 use kvraft::store::Values;
 use kvraft::store::group::Membership;

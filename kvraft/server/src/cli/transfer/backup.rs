@@ -5,10 +5,10 @@
 mod checks;
 mod share;
 
-use super::Direction;
 use super::address::Address;
 use super::copy::Copier;
 use super::databases::Selected;
+use super::direction::Direction;
 use super::link::Link;
 use super::seen::Seen;
 use super::target::Target;

@@ -3,9 +3,9 @@
 //! Redis's memory says little about that, and a sample misses the few large elements among many
 //! small ones. So the estimate is an import whose writes are only [counted](Tally).
 
-use super::Direction;
 use super::capacity::{Capacity, show};
 use super::databases::{self, Choice};
+use super::direction::Direction;
 use super::report::TransferReport;
 use super::source::Source;
 use super::tally::Tally;

@@ -1,9 +1,9 @@
 //! The connection to the target. If a server of the cluster doesn't answer, commands are repeated
 //! at another one. Redis has no `ONCE`, so nothing is repeated there.
 
-use super::Direction;
 use super::address::Address;
 use super::databases::Selected;
+use super::direction::Direction;
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::advice;
 use kvraft_host::operator::client::{Client, ClientError};

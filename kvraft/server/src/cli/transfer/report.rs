@@ -1,6 +1,6 @@
 //! What an import or an export has copied, and what it has left out.
 
-use super::Direction;
+use super::direction::Direction;
 use super::wire::Reply;
 use crate::output::print_line;
 use std::collections::BTreeMap;

@@ -9,9 +9,9 @@
 //! *receipt*. That moves with the database, so a new session can repeat the batch. A database
 //! that has no room for the receipt does without it, so a move ends its copy with an error.
 
-use super::Direction;
 use super::cluster_mode::TempKeyNames;
 use super::databases::Selected;
+use super::direction::Direction;
 use super::link::{Link, MAX_BULK, PAUSE};
 use super::memory::Memory;
 use super::report::{DELETED_ENTRY, TransferReport};

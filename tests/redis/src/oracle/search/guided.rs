@@ -5,7 +5,7 @@
 //! sightings can keep it from finding an order, but can't make it find a wrong one.
 
 use super::{Node, Search, Seen, share_a_key};
-use crate::model::Sighting;
+use crate::model::sightings::Sighting;
 use std::collections::BTreeMap;
 
 /// How many operations it tries.
