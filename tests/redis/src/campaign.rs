@@ -105,10 +105,13 @@ impl Summary {
 
     /// Returns the answers and other events that never occurred.
     pub fn missing_events(&self) -> Vec<&'static str> {
-        events::all(self.kind)
-            .into_iter()
-            .filter(|event| !self.events.contains_key(event))
-            .collect()
+        let mut events = events::all(self.kind);
+        if self.kind == Kind::Clerks {
+            let excuses = Excuse::ALL.iter().map(|it| it.event());
+            events.extend(excuses.filter(|it| it.starts_with("a clerk")));
+        }
+        events.retain(|event| !self.events.contains_key(event));
+        events
     }
 }
 

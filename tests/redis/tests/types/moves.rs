@@ -162,7 +162,7 @@ fn only_a_clerk_without_any_way_to_a_group_that_has_left_stays_in_doubt() {
     for (reach, is_in_doubt) in [("others_are_silent", true), ("all", false)] {
         let outcome = run(&Case::from_json(&text.replace("others_are_silent", reach)).unwrap());
         assert_eq!(outcome.failure, None);
-        assert_eq!(outcome.has_event("unknown: the pinned group has left"), is_in_doubt);
+        assert_eq!(outcome.has_event(redis::Excuse::ClerkGroupGone.event()), is_in_doubt);
     }
 }
 
