@@ -252,7 +252,7 @@ impl Answer {
         text
     }
 
-    /// Writes the response to a call.
+    /// Writes the response to a call that hasn't failed.
     pub fn write_reply(response: &Response, writer: &mut Writer) {
         // If a client reuses a number of `ONCE` by mistake, the response is that of its earlier
         // command, and can be a bare value.
@@ -261,8 +261,6 @@ impl Answer {
             Response::Value(Some(reply)) if is_resp(reply) => {
                 writer.output.extend_from_slice(reply);
             }
-            Response::Failed(Failure::Full) => writer.error(STORE_FULL),
-            Response::Failed(Failure::NoRoom) => writer.error(ErrorReply::DiskFull.text()),
             other => write_response(other, writer),
         }
     }

@@ -272,7 +272,7 @@ impl Driver {
         if hub.is_used() || self.polls.is_used() || is_asking {
             while let Some(result) = router.next_finished() {
                 let for_client = hub
-                    .on_finished(server, cx, router, result)
+                    .on_finished(server, cx, router, &self.shared, result)
                     .and_then(|it| self.leader_clock.on_finished(server, cx.now, &self.shared, it))
                     .and_then(|it| self.failover.on_finished(server, &self.shared, &mut hub, it))
                     .and_then(|it| self.polls.on_finished(store_of(server), it));

@@ -329,6 +329,7 @@ impl Hub {
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
         router: &mut dyn Router,
+        shared: &Shared,
         finished: Finished<Response>,
     ) -> Option<Finished<Response>> {
         let (gateway_session, result) = finished;
@@ -341,7 +342,7 @@ impl Hub {
             return None;
         }
         let next = match operation.kind() {
-            OperationKind::Try(id) => self.finish_try(id, &operation, &result, cx.now),
+            OperationKind::Try(id) => self.finish_try(id, &operation, &result, cx.now, shared),
             OperationKind::Visit(id) => self.finish_visit(id, &operation, &result, cx.now),
             OperationKind::PutBack => finish_put_back(&operation, &result),
             OperationKind::CatchUp { feed, id } => {
@@ -398,6 +399,7 @@ impl Hub {
         operation: &Operation,
         result: &OperationResult,
         now: Instant,
+        shared: &Shared,
     ) -> Next {
         match result {
             // The store has got groups, which split the database. A repetition would be useless.
@@ -405,7 +407,8 @@ impl Hub {
                 self.waiters.fail(id, ErrorReply::JustJoined.text(), false, &mut self.notifier)
             }
             Ok(outcome) => {
-                self.waiters.on_outcome(id, outcome, now, &mut self.operations, &mut self.notifier);
+                let Self { waiters, operations, notifier, .. } = self;
+                waiters.on_outcome(id, outcome, now, shared, operations, notifier);
                 Next::End
             }
             Err(why) => {

@@ -155,3 +155,17 @@ fn the_log_gets_only_what_stays_of_a_value() {
     repeat(client, 200, "'pfadd', 'dense', 'a' .. i, 'b' .. i, 'c' .. i");
     assert!(log_bytes(client) < 200_000);
 }
+
+#[test]
+fn a_woken_move_is_told_which_limit_has_refused_it() {
+    let Limited { client, machine, .. } = &mut start("--database-limit 1=10KB");
+    client.expect(&[("DATABASES ENABLE", "OK"), ("SELECT 1", "OK")]);
+    let mut worker = machine.client(1);
+    worker.expect(&[("SELECT 1", "OK")]);
+    worker.send(&format!("BLMOVE jobs {} LEFT LEFT 0", "k".repeat(3_000)));
+    assert!(wait_for(60, || client.ask("INFO clients").contains("blocked_clients:1")));
+    client.expect(&[(&format!("RPUSH jobs {}", "x".repeat(9_000)), "1")]);
+    let answer = worker.answer();
+    assert!(answer.contains("database 1 would exceed its --database-limit of 10000"), "{answer}");
+    client.expect(&[("LLEN jobs", "1")]);
+}

@@ -2,11 +2,12 @@
 
 use super::Waiters;
 use super::waiter::{Race, State, Waiter};
-use crate::answer::Answer;
+use crate::answer::{Answer, describe};
 use crate::draft::reply::is_null;
 use crate::hub::operations::{Next, OperationKind, Operations, call};
 use crate::mailbox::{Notifier, WaiterId};
 use crate::repeated;
+use crate::shared::Shared;
 use kvraft_resp::{ErrorReply, Writer};
 use kvraft_rsm::{NoAnswer, Outcome};
 use kvraft_store::Response;
@@ -53,6 +54,7 @@ impl Waiters {
         id: WaiterId,
         outcome: &Outcome<Response>,
         now: Instant,
+        shared: &Shared,
         operations: &mut Operations,
         notifier: &mut Notifier,
     ) {
@@ -89,6 +91,12 @@ impl Waiters {
             // A refusal says that nothing was done, but the stray copy may yet take an element.
             _ if waiter.has_duplicate_in_flight && matches!(outcome, Outcome::Refused(_)) => {
                 self.answer(id, notifier, |writer| writer.error(ErrorReply::UnknownOutcome.text()));
+            }
+            Response::Failed(failure) => {
+                shared.select(Some(waiter.database));
+                let error = describe(*failure, shared);
+                shared.select(None);
+                self.answer(id, notifier, |writer| writer.error(&error));
             }
             response if waiter.once.is_some() => {
                 let words = waiter.call.words.clone();
