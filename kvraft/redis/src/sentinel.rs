@@ -31,8 +31,11 @@ pub const FAILOVER_TOPICS: [&[u8]; 3] =
 const FULL_PAUSE: Duration = Duration::from_secs(10);
 
 /// How many names a server learns from its clients, and how long each can be.
-const MAX_NAMES: usize = 100;
+const MAX_NAMES: usize = 1_000;
 const MAX_NAME_BYTES: usize = 256;
+
+/// With this many names, a server learns no more from clients that haven't logged in.
+const MAX_NAMES_WITHOUT_LOGIN: usize = 100;
 
 #[derive(Default)]
 pub struct Sentinel {
@@ -98,20 +101,23 @@ impl Sentinel {
 
     /// Remembers the name that a client has for its master, to announce changes under it. Returns
     /// false if that is impossible, so that the client would miss a failover.
-    pub fn learn(&mut self, name: &[u8]) -> bool {
-        let is_word = name.len() <= MAX_NAME_BYTES && name.iter().all(u8::is_ascii_graphic);
-        let name = String::from_utf8_lossy(name);
-        if is_word && !name.is_empty() && self.learned.len() < MAX_NAMES {
-            self.learned.insert(name.to_string());
+    pub fn learn(&mut self, name: &[u8], has_logged_in: bool) -> bool {
+        let Ok(name) = str::from_utf8(name) else { return false };
+        let limit = if has_logged_in { MAX_NAMES } else { MAX_NAMES_WITHOUT_LOGIN };
+        // Clients split an announcement at its spaces.
+        let is_word = (1..=MAX_NAME_BYTES).contains(&name.len())
+            && !name.contains(|it: char| it.is_whitespace() || it.is_control());
+        if is_word && self.learned.len() < limit {
+            self.learned.insert(name.into());
         }
-        self.names.contains(&*name) || self.learned.contains(&*name)
+        self.names.contains(name) || self.learned.contains(name)
     }
 
     /// Learns the encoded names of another server. A client asks one server for its master, but
     /// must hear from the others if that one fails.
     pub fn learn_all(&mut self, names: &[u8]) {
         for name in labgob::decode::<BTreeSet<String>>(names).unwrap_or_default() {
-            self.learn(name.as_bytes());
+            self.learn(name.as_bytes(), true);
         }
     }
 }

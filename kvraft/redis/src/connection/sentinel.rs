@@ -23,7 +23,7 @@ impl Connection {
         let mut sentinel = shared.sentinel.borrow_mut();
         sentinel.is_used = true;
         if let Some(name) = arguments.get(2) {
-            if !sentinel.learn(name) {
+            if !sentinel.learn(name, self.user.is_some()) {
                 return question.refuse(&mut self.writer);
             }
             // At the other port, strangers could fill the list.

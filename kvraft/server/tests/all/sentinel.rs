@@ -52,7 +52,8 @@ fn clients_find_the_leader_and_hear_of_the_next_one() {
 
     servers.remove(usize::from(leader) - 1);
     let port = machine.port(master(&machine, follower, leader));
-    assert!(other.answer().starts_with("message +switch-master cache "));
+    // A name that the servers have shared may come first.
+    while !other.answer().starts_with("message +switch-master cache ") {}
     let expected = format!("x 127.0.0.1 {} 127.0.0.1 {port}", machine.port(leader));
     while !sentinel.answer().ends_with(&expected) {}
 }
@@ -145,7 +146,7 @@ fn servers_share_the_names_that_they_learn_and_refuse_those_that_they_cannot_ann
     let mut servers = machine.start_three(&[]);
     let leader = leader(&machine);
     let (mut asked, mut listener) = (machine.client(leader), machine.client(leader % 3 + 1));
-    for number in 0..100 {
+    for number in 0..1_000 {
         asked.expect(&[(&format!("SENTINEL MASTER app-{number}"), "name app-")]);
     }
     asked.expect(&[(WHERE, "nil"), ("SENTINEL MASTER more", "ERR No such master")]);
@@ -168,6 +169,25 @@ fn start_with_users(option: &str) -> (Machine, KillOnDrop) {
     fs::write(&file, USERS).unwrap();
     let server = machine.start_alone(1, &["--users-file", &file, "--sentinel-port", &port, option]);
     (machine, KillOnDrop(server))
+}
+
+#[test]
+fn clients_without_a_login_cannot_use_up_the_names() {
+    let (machine, _server) = start_with_users("--sentinel-without-login");
+    assert!(wait_for(60, || machine.log(1).contains("server 1 leads")));
+    let mut stranger = machine.client(2);
+    for number in 0..100 {
+        stranger.expect(&[(&format!("SENTINEL MASTER app-{number}"), "name app-")]);
+    }
+    stranger.expect(&[("SENTINEL MASTER more", "ERR No such master")]);
+    for port in [1, 2] {
+        machine.client(port).expect(&[
+            ("AUTH two", "OK"),
+            (&format!("SENTINEL MASTER jobs-{port}"), "name jobs-"),
+            ("SENTINEL MASTER aufträge", "name auftr"),
+            ("SENTINEL MASTER 'two words'", "ERR No such master"),
+        ]);
+    }
 }
 
 fn expect_only_a_sentinel(client: &mut Client) {
