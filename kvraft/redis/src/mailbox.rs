@@ -109,6 +109,8 @@ pub(crate) struct Mailbox {
     pub writer: Writer,
     /// The size of the commands that aren't answered yet, in bytes.
     pub pending: usize,
+    /// When the latest of them was read. `None` once the connection has taken its answer.
+    pub asked_at: Option<Instant>,
     pub blocked_by: Option<Blocker>,
     /// The client gets only the messages that were published in these.
     pub databases: DatabaseSet,

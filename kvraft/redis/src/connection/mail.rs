@@ -6,6 +6,7 @@ use crate::sentinel::{FAILOVER_TOPICS, is_for_sentinel};
 use kvraft_host::NodeInfo;
 use kvraft_resp::{Arguments, Copied, WriterExt};
 use labrpc::Instant;
+use runtime::internal::MIN_STALL;
 use std::mem;
 use std::time::Duration;
 
@@ -64,6 +65,7 @@ impl Connection {
         mailbox.databases = self.user.as_ref().map(|user| user.databases).unwrap_or_default();
         mailbox.writer.is_resp3 = self.writer.is_resp3;
         mailbox.pending += command.size();
+        mailbox.asked_at = Some(self.shared.now());
         shared.clone()
     }
 
@@ -97,6 +99,13 @@ impl Connection {
             if !mailbox.writer.output.is_empty() {
                 for kind in TopicKind::ALL {
                     self.client().subscriptions[kind] = mailbox.subscriptions[kind].len();
+                }
+                // A client that may have given up gets its answer, but starts nothing more.
+                if mailbox.pending == 0
+                    && let Some(asked_at) = mailbox.asked_at.take()
+                {
+                    let is_late = self.shared.now() >= asked_at + MIN_STALL;
+                    self.is_closing |= is_late && self.has_input_ended;
                 }
             }
             self.writer.output.extend(mem::take(&mut mailbox.writer.output));
