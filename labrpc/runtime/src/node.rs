@@ -39,7 +39,7 @@ use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 use syncs::Syncs;
-use tokens::{CLIENTS, SERVERS, Source, WAKER, token};
+use tokens::{CLIENTS, SERVERS, Source, WAKER};
 
 /// If the timer is due again and again, the node calls it for this long, and then reads messages.
 const TIMER_LIMIT: Duration = Duration::from_millis(2);
@@ -294,7 +294,7 @@ where
             if self.client_listeners.is_due(now) {
                 self.accept_clients();
             }
-            self.peers.connect(now, self.poll.registry(), |number| token(0, number));
+            self.peers.connect(now, self.poll.registry(), tokens::to_server);
             let timeout = self.timeout(stop_at);
             self.busy.begin_wait();
             if !self.wait(&mut events, timeout)? {

@@ -1,7 +1,7 @@
 //! How a node accepts clients.
 
 use super::servers::LOG;
-use super::{Node, Running, token};
+use super::{Node, Running, tokens};
 use crate::clients::{Admission, Frontend, Hangup, Place};
 use crate::logging::warn;
 use crate::options::Options;
@@ -86,7 +86,7 @@ pub(super) fn register(
     poll: &Poll,
 ) -> io::Result<Stream> {
     let tls = options.certificates.as_ref().map(Certificates::accept_client).transpose()?;
-    Stream::register(socket, tls, poll.registry(), token(2, client))
+    Stream::register(socket, tls, poll.registry(), tokens::client(client))
 }
 
 /// Sets how the log names the limit of [`Node::limit_unsent`].

@@ -5,7 +5,7 @@ mod recent;
 
 pub(super) use recent::RecentWarnings;
 
-use super::{Node, Running, is_empty, token};
+use super::{Node, Running, is_empty, tokens};
 use crate::clients::{Frontend, Phase};
 use crate::cluster::{Hello, Roster};
 use crate::error::Error;
@@ -39,7 +39,7 @@ where
     pub(super) fn accept_servers(&mut self) {
         while let Some(socket) = self.listeners.accept(self.state.clock.now()) {
             incoming::evict_if_full(&mut self.incoming);
-            let token = token(1, self.incoming.vacant_key());
+            let token = tokens::from_server(self.incoming.vacant_key());
             let tls =
                 self.options.certificates.as_ref().map(Certificates::accept_server).transpose();
             let stream =
@@ -146,7 +146,7 @@ where
         {
             self.peers.on_alive(hello);
             // At once, because a stranger without a connection is forgotten after this turn.
-            self.peers.connect(self.state.clock.now(), self.poll.registry(), |it| token(0, it));
+            self.peers.connect(self.state.clock.now(), self.poll.registry(), tokens::to_server);
         }
     }
 

@@ -10,8 +10,16 @@ pub const CLIENTS: Token = Token(2);
 /// from clients.
 const CONNECTIONS: usize = 3;
 
-pub fn token(kind: usize, number: usize) -> Token {
-    Token(CONNECTIONS + 3 * number + kind)
+pub fn to_server(number: usize) -> Token {
+    Token(CONNECTIONS + 3 * number)
+}
+
+pub fn from_server(number: usize) -> Token {
+    Token(CONNECTIONS + 3 * number + 1)
+}
+
+pub fn client(number: usize) -> Token {
+    Token(CONNECTIONS + 3 * number + 2)
 }
 
 /// What a token stands for. Connections have their numbers.
