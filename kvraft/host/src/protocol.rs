@@ -152,6 +152,8 @@ pub struct Hooks<S, C: ?Sized> {
     /// Learns how many bytes of output the client hasn't taken. Returns `false` if the client must
     /// be disconnected without them.
     pub on_unsent: fn(&mut C, usize, Instant) -> bool,
+    /// Returns whether the server has memory for input that the protocol doesn't want yet.
+    pub may_read_ahead: fn(&C) -> bool,
     /// Answers the requests at the start of some input that can't wait for the end of the server's
     /// long work. Returns their length. The rest comes to [`Protocol::receive`] later.
     pub answer_urgent: fn(&mut C, &[u8], &dyn NodeInfo) -> usize,
@@ -168,6 +170,7 @@ impl<S, C: ?Sized> Hooks<S, C> {
         set_local_address: |_, _| {},
         set_number: |_, _| {},
         on_unsent: |_, _, _| true,
+        may_read_ahead: |_| true,
         answer_urgent: |_, _, _| 0,
         random_key: |_, _, _| None,
     };

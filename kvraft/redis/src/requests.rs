@@ -304,6 +304,7 @@ impl Protocol<Store> for Connection {
         set_local_address: |it, address| it.client().local_address = Some(address),
         set_number: |it, number| it.client().number = number,
         on_unsent: |it, bytes, now| it.keeps_up(bytes, now),
+        may_read_ahead: |it| it.shared.has_spare_input(),
         answer_urgent: Self::read_urgent,
         random_key,
     };

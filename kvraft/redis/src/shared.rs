@@ -292,6 +292,11 @@ impl Shared {
         self.input.get() > self.max_input.get()
     }
 
+    /// Returns whether the server stays far from crowded, even if its buffers for input double.
+    pub(crate) fn has_spare_input(&self) -> bool {
+        self.input.get() < self.max_input.get() / 4
+    }
+
     /// Notes that the input of a client takes `after` bytes instead of `before`.
     pub(crate) fn count_input(&self, before: usize, after: usize) {
         self.input.set(self.input.get() - before + after);

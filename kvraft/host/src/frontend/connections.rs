@@ -55,9 +55,9 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
 
     fn wants_input(&self, client: usize) -> bool {
         match &self.clients[client] {
-            Some(Client { connection, watch, .. }) => {
-                let of_watch = watch.as_ref().and_then(|it| it.wants_input(&self.departures));
-                of_watch.unwrap_or_else(|| connection.wants_input())
+            Some(Client { connection, watch: None, .. }) => connection.wants_input(),
+            Some(Client { connection, watch: Some(watch), .. }) => {
+                watch.wants_input(connection, &self.departures)
             }
             None => self.dispatch.links().is_some_and(|links| links.wants_input(client)),
         }

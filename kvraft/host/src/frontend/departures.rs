@@ -14,6 +14,8 @@
 //! | has one | [withdraws](Dispatch::withdraw) it, and closes the connection if it gets no result |
 //! | gets a result, as for its own slow command | sends it, and goes on unless a reset comes back |
 //! | has unread input, which may hide the end | reads that input before it starts anything |
+//!
+//! A protocol applies the rule itself where it lets a client wait without an operation.
 
 use super::{Client, GatewayFrontend};
 use crate::dispatch::Dispatch;
@@ -44,6 +46,9 @@ const MAX_HOLD: Duration = Duration::from_secs(1);
 /// has left at most the buffers of two sockets.
 const MAX_AHEAD: usize = 16 << 20;
 const MAX_ALL_AHEAD: usize = 128 << 20;
+
+/// A client that hasn't logged in gets one part in this many. Its login may be in that input.
+const PARTS_BEFORE_LOGIN: usize = 16;
 
 /// How long gateways and routers try a request, unless they hear of long work.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -102,10 +107,21 @@ impl Watch {
         self.state == State::Dropped
     }
 
-    /// Returns whether to read from the client, unless its protocol decides that.
-    pub fn wants_input(&self, all: &Departures) -> Option<bool> {
-        let share = MAX_AHEAD.min(MAX_ALL_AHEAD / all.watched.len().max(1));
-        (self.state != State::InTime).then_some(self.hangup.is_none() && self.ahead < share)
+    /// Returns whether to read from the client.
+    #[cold]
+    pub fn wants_input<S: Service, C: Protocol<S>>(
+        &self,
+        connection: &C,
+        all: &Departures,
+    ) -> bool {
+        if self.state == State::InTime {
+            return connection.wants_input();
+        }
+        let mut share = MAX_AHEAD.min(MAX_ALL_AHEAD / all.watched.len().max(1));
+        if connection.is_stranger() {
+            share /= PARTS_BEFORE_LOGIN;
+        }
+        self.hangup.is_none() && self.ahead < share && (C::HOOKS.may_read_ahead)(connection)
     }
 
     pub fn on_input(&mut self, bytes: usize) {

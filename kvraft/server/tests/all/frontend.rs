@@ -8,6 +8,7 @@ use kvraft_server::{
 };
 use labrpc::{Disk, Network, NodeId, Process, World};
 use raft::{InstallSnapshot, LogId, Raft, Term};
+use runtime::internal::Stall;
 use runtime::{Frontend, Status};
 use std::time::Duration;
 
@@ -96,6 +97,19 @@ fn a_server_that_stops_says_that_the_outcome_is_unknown() {
     assert!(frontend.next_output().is_none(), "there is no majority");
     frontend.give_up();
     assert!(frontend.next_output().unwrap().bytes.starts_with(b"-UNKNOWN outcome"));
+}
+
+#[test]
+fn after_a_stall_little_input_is_read_ahead_before_a_login() {
+    let id = NodeId::new(0);
+    let (mut world, _) = start(&[id]);
+    let shared = Shared::new(Some("password".into()), 0);
+    let mut frontend = connect(move || Connection::new(&shared));
+    let stall = Stall { frozen_for: Duration::ZERO, full: vec![0] };
+    world.poke(id, |gateway, cx| frontend.extension().unwrap().on_stall(gateway, cx.now, &stall));
+    assert!(frontend.wants_input(0));
+    frontend.receive(0, &vec![b'\n'; 1 << 20]);
+    assert!(!frontend.wants_input(0));
 }
 
 #[test]

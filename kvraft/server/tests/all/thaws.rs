@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "the freeze is real")]
 
 use crate::machine::{KillOnDrop, Machine, connect, converse, start_new, succeeds, wait_for};
+use crate::program::replay;
 use crate::script_kill::{ENDLESS, KILLED, NO_LIMIT, begin};
 use std::io::{Read, Write};
 use std::net::Shutdown;
@@ -88,10 +89,37 @@ fn after_a_short_freeze_only_the_long_write_of_a_patient_client_is_done() {
 }
 
 #[test]
+fn the_search_for_the_end_of_a_pipeline_stays_below_the_limit_on_input() {
+    let (machine, port, server) = start_new(&["--max-input=16MiB"]);
+    let server = KillOnDrop(server);
+    machine.client(1).expect(&[("DEL a", "0")]);
+    signal(&server, "STOP");
+    std::thread::scope(|threads| {
+        threads.spawn(|| converse(connect(port), &long_set("a").repeat(45), &"+OK\r\n".repeat(45)));
+        std::thread::sleep(Duration::from_millis(1_200));
+        signal(&server, "CONT");
+    });
+}
+
+#[test]
+#[ignore = "long"]
+fn a_pipeline_that_was_given_up_ends_after_a_long_wait_for_a_master() {
+    let machine = Machine::new();
+    let mut servers = machine.start_three(&[]);
+    servers.truncate(1);
+    machine.client(1).expect(&[("GET a", "NOMAJORITY")]);
+    let (mut client, mut answers) = (connect(machine.port(1)), String::new());
+    client.write_all(b"SENTINEL MASTERS\r\nECHO started\r\n").unwrap();
+    client.shutdown(Shutdown::Write).unwrap();
+    let _ = client.read_to_string(&mut answers);
+    assert!(!answers.contains("started"), "{answers}");
+}
+
+#[test]
 #[ignore = "long"]
 fn no_server_starts_what_was_given_up_during_a_script() {
     let machine = Machine::new();
-    let _servers = machine.start_three(&[NO_LIMIT, "--election-timeout=3s"]);
+    let servers = machine.start_three(&[NO_LIMIT, "--election-timeout=3s", "--record"]);
     let mut owner = machine.client(1);
     owner.expect(&[("RPUSH jobs job", "1")]);
     let leader = begin(&machine, &mut owner, &format!("{ENDLESS}\r\nHELLO 2\r\nSET own 1"));
@@ -101,6 +129,7 @@ fn no_server_starts_what_was_given_up_during_a_script() {
         let port = machine.port(server);
         give_up(port, "RPOP jobs\r\n");
         give_up(port, "GET a\r\nHELLO 2\r\nSET behind 1\r\n");
+        give_up(port, "CLIENT LIST\r\nSET behind 1\r\n");
         give_up(port, &long_set("long"));
         give_up(port, &long_set("pipeline").repeat(8));
         patient.push(machine.client(server));
@@ -114,4 +143,9 @@ fn no_server_starts_what_was_given_up_during_a_script() {
         assert_eq!(client.answer(), "OK");
     }
     machine.client(1).expect(&[("EXISTS behind long pipeline", "0"), ("LLEN jobs", "1")]);
+
+    drop(servers);
+    for server in 1..=3 {
+        assert_eq!(replay((machine.path(server) + "/recording-1").as_ref()).1, None);
+    }
 }
