@@ -76,8 +76,8 @@ pub(crate) struct Listeners {
     token: Token,
     /// What connects to these ports, for the log.
     what: &'static str,
-    /// When to accept again after an error. The system reports a connection only once, even if it
-    /// still waits.
+    /// When to accept the connections that still wait, as after an error. The system reports each
+    /// only once.
     pub retry_at: Option<Instant>,
     /// Until then, errors are not logged: see [`WARNING_PAUSE`].
     next_warning: Instant,

@@ -356,7 +356,9 @@ where
         match Source::of(event.token()) {
             Source::Waker => {}
             Source::PortForServers => self.accept_servers(),
-            Source::PortForClients => self.accept_clients(),
+            // A new client can get the number of one that it displaces. So it is accepted after
+            // these events, which may include the hangup of the old one.
+            Source::PortForClients => self.client_listeners.retry_at = Some(Instant::ZERO),
             Source::SidePort => {
                 let _ = self.side_events.as_ref().map(|it| it.send(event.clone()));
             }
