@@ -77,11 +77,11 @@ impl Quota {
             return Ok(0);
         }
         let growth = size.saturating_sub(size_before);
+        let allowed = if has_consumed { self.limit_for_workers() } else { limit };
         // Writes that can never fit must not empty the cache.
-        let can_fit = draft.written_size(first_effect) <= limit;
+        let can_fit = draft.written_size(first_effect) <= allowed;
         let wanted = if can_fit { (size - limit).min(growth + CATCH_UP_BYTES) } else { 0 };
         let victims = draft.victims(wanted, first_effect);
-        let allowed = if has_consumed { self.limit_for_workers() } else { limit };
         if size.saturating_sub(victims.bytes) > size_before.max(allowed) {
             self.on_refusal(now, size_before);
             return Err(Failure::Full);
