@@ -57,7 +57,7 @@ excuses! {
     LostInSplit: "a pop may lose its element: the database may be split",
     LateExpiry: "keys may expire late: the case has faults, changes, long steps or small disks",
     AnyVictim: "victims may have any order: the leader may change",
-    Neighbours: "a write may exceed the limit for a moment: its pipeline goes on with strings",
+    Neighbours: "a write may exceed the limit within a pipeline of strings: its server lacks the limit",
     ClerkTimeout: "a clerk gives up: a timeout below 100 s has passed",
     ClerkCancelled: "a clerk gives up: the program has cancelled the call",
     ClerkFullStore: "a clerk gets OOM: the appends so far reach a limit",

@@ -1,8 +1,9 @@
 //! What the limit of a database does after each *unit*: a command, a transaction or a script. The
 //! rules are those of `docs/operate/EVICTION.md`.
 //!
-//! Neighbours in a pipeline can form one unit, unless they use collections or Lua. No other client
-//! sees the states between them, so only the last one must keep the limit.
+//! At a server that lacks the limit, neighbours in a pipeline can form one unit, unless they use
+//! collections or Lua. No other client sees the states between them, so only the last one must keep
+//! the limit.
 
 use super::sizes::Size;
 use super::{Call, Effect, State, Step};

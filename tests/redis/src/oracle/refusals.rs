@@ -240,7 +240,7 @@ fn check_room(
 }
 
 /// Returns whether a command's pipeline has another refusal, at a server without the database's
-/// limit. That server takes the store to be full, and doesn't try the writes one by one.
+/// limit. That server doesn't tell the leader where each write ends.
 fn may_share_refusal(facts: &Facts<'_>, request: &Request) -> bool {
     let is_own = |other: &Request| std::ptr::eq(other, request);
     let may_be_refused = |other: &Request| match other.reply() {

@@ -64,6 +64,12 @@ impl CaseBuilder {
         self.limit("quota", json!({"database": 0, "bytes": vec![bytes; 3], "evicts": evicts}))
     }
 
+    fn at_unlimited_server(mut self) -> Self {
+        self.0["limits"]["quota"]["bytes"][1] = Value::Null;
+        self.0["clients"][0][0]["server"] = 1.into();
+        self
+    }
+
     fn faulty(self) -> Self {
         self.with("faults", json!(["350ms pause n0"]))
     }
@@ -146,11 +152,7 @@ fn row(excuse: Excuse) -> Row {
         Excuse::RefusedTogether => replies("APPEND b v^200;SET a 1 XX", FULL_STORE)
             .with("servers", 3.into())
             .quota(100, "nothing")
-            .unless(|mut it| {
-                it.0["limits"]["quota"]["bytes"][1] = Value::Null;
-                it.0["clients"][0][0]["server"] = 1.into();
-                it
-            }),
+            .unless(CaseBuilder::at_unlimited_server),
         Excuse::PartlyDeleted => replies("UNLINK a b", PARTLY)
             .faulty()
             .limit("piece_bytes", 64)
@@ -204,10 +206,11 @@ fn row(excuse: Excuse) -> Row {
             .quota(140, "all_keys")
             .plant(json!({"command": ["GET", "GET b"]}))
             .unless(CaseBuilder::faulty),
-        Excuse::Neighbours => sends("SET a v^35|DEL a")
+        Excuse::Neighbours => sends("SET a v^35;DEL a")
+            .with("servers", 3.into())
             .quota(100, "nothing")
             .plant(json!({"command": ["SET", "SET a v^36"]}))
-            .unless(|it| it.instead(0, "SET a v^35;DEL a")),
+            .unless(CaseBuilder::at_unlimited_server),
         Excuse::ClerkTimeout => clerk_says("unavailable").unless_real(|it| {
             it.with("clerk_timeouts_ms", json!([100])).with("faults", json!(["50ms pause n0"]))
         }),
