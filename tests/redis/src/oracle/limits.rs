@@ -23,7 +23,10 @@ const USES: &[&str] = &[
 /// Returns the limit that one of these operations must keep, if any.
 pub(super) fn limit_for(facts: &Facts<'_>, ops: &[Op], op: &Op) -> Option<Limit> {
     let quota = facts.quota.filter(|_| !facts.is_checked_by_slot())?;
-    let lacks_limit = |it: &PipelineId| quota.bytes_at(facts.run.history[it.0].server).is_none();
+    let lacks_limit = |&(connection, _): &PipelineId| {
+        let mut history = facts.run.history.iter().filter(|it| it.database == facts.database);
+        history.nth(connection).is_some_and(|it| quota.bytes_at(it.server).is_none())
+    };
     let pipeline = pipeline_of(op).filter(lacks_limit);
     let mut follows_write = false;
     let mut may_go_on = false;
