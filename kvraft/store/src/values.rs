@@ -18,6 +18,7 @@ mod index;
 mod invariants;
 mod key_map;
 mod numbers;
+mod pages;
 mod single;
 mod text;
 mod traits;
@@ -32,7 +33,7 @@ use super::offer::CallOffer;
 use super::policy::Policy;
 use super::properties::Scope;
 use super::rows::Garbage;
-use super::{Command, Expires, Failure, MAX_KEY, MAX_PAGE, MAX_VALUE, OVERHEAD, Response};
+use super::{Command, Expires, Failure, MAX_KEY, MAX_VALUE, OVERHEAD, Response};
 use deadlines::{Deadlines, changed_deadline};
 use key_map::{Entry, KeyMap};
 use kvraft_rsm::{ClusterClock, Stamp};
@@ -64,9 +65,6 @@ pub use {backlog::MAX_BACKLOG, draft::Draft, draft::Victims, index::SlotSize};
 /// How many keys one entry in the log deletes or adds to the index, at most. The server does
 /// nothing else meanwhile.
 pub const KEYS_AT_ONCE: usize = 4_096;
-
-/// How many runs of expired keys one page steps over.
-const MAX_GAPS: usize = 16;
 
 /// Keys and their values, within the [limits](super#limits) of a store. A sharded store has
 /// separate [`Values`] for each shard.
@@ -308,48 +306,6 @@ impl Values {
     /// Returns the value of a key, unless that is a hash, a list or another collection.
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
         self.live_entry(key)?.value().string()
-    }
-
-    /// Iterates over the keys in the order of their bytes.
-    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        let keys = self.map.mostly_live_keys(None, self.deadlines.now());
-        keys.filter(|key| !self.is_expired(key))
-    }
-
-    /// Passes those of some keys that haven't expired to `take`, until that refuses one. Returns
-    /// the key at which it has stopped. With `may_pause`, it also stops after [some gaps](MAX_GAPS)
-    /// while many keys have expired.
-    fn take_keys<'a>(
-        &self,
-        mut keys: impl Iterator<Item = &'a Bytes>,
-        may_pause: bool,
-        mut take: impl FnMut(&Bytes) -> bool,
-    ) -> Option<&'a Bytes> {
-        let may_pause = may_pause && self.deadlines.expired().keys > KEYS_AT_ONCE;
-        let (mut gaps, mut is_in_gap) = (0, true);
-        keys.find(|key| {
-            let was_in_gap = mem::replace(&mut is_in_gap, self.is_expired(key));
-            gaps += usize::from(is_in_gap && !was_in_gap);
-            if is_in_gap { may_pause && gaps > MAX_GAPS } else { !take(key) }
-        })
-    }
-
-    /// [Takes](Self::take_keys) keys until there are `limit` of them, or until they fill a
-    /// [page](MAX_PAGE).
-    fn page<'a>(
-        &self,
-        keys: impl Iterator<Item = &'a Bytes>,
-        may_pause: bool,
-        limit: u32,
-    ) -> (Vec<Bytes>, Option<&'a Bytes>) {
-        let (mut page, mut size) = (Vec::new(), 0);
-        let next = self.take_keys(keys, may_pause, |key| {
-            size += size_of(key, 0);
-            let fits = size <= MAX_PAGE && page.len() < limit as usize;
-            page.extend(fits.then(|| key.clone()));
-            fits
-        });
-        (page, next)
     }
 
     /// Returns whether there are no keys.
