@@ -6,9 +6,10 @@ use std::fs;
 use std::path::Path;
 
 /// The target of each file that logs.
-const TARGETS: [(&str, &str); 9] = [
+const TARGETS: [(&str, &str); 10] = [
     ("addresses.rs", "kvraft_server::serve::addresses"),
     ("calls.rs", "replicated::calls"),
+    ("departures.rs", "replicated::host::departures"),
     ("figures.rs", "kvraft_server::figures"),
     ("hanging_disk.rs", "replicated::host::hanging_disk"),
     ("last_backup.rs", "replicated::host::last_backup"),

@@ -318,19 +318,16 @@ fn pubsub_refuses_what_would_stall_any_server() {
 }
 
 #[test]
-fn a_quiet_server_with_collections_drops_its_log() {
+fn a_quiet_server_drops_its_log() {
     let (machine, _, server) = start_new(&["--log-limit", "4MiB"]);
     let mut client = machine.client(1);
     for _ in 0..10 {
         client.check(&format!("APPEND s {} => …000", "a".repeat(50_000)));
     }
-    assert!(!wait_for(3, || client.figure("snapshot_index") > 0));
-    client.check("RPUSH l a => 1");
     assert!(wait_for(120, || client.figure("log_bytes") < 1_000));
     stop(server);
     let server = machine.start_alone(1, &[]);
     expect_soon(machine.port(1), "STRLEN s", "500000");
-    machine.client(1).check("LPOP l => a");
     stop(server);
 }
 

@@ -29,7 +29,7 @@ const HARMLESS: &str = "client client|getname client|id client|info client|list 
     command|getkeys command|info command|list config config|get discard echo info multi ping \
     punsubscribe role select sentinel sentinel|get-master-addr-by-name sentinel|master \
     sentinel|masters sentinel|replicas sentinel|sentinels sentinel|slaves session sunsubscribe \
-    unsubscribe unwatch client|capa routes";
+    unsubscribe unwatch client|capa routes sentinel|ckquorum sentinel|myid";
 
 /// Those that a writer with some databases may not use.
 const POWERFUL: &str = "backupdone bgsave client|kill databases databases|enable flushall \

@@ -41,7 +41,7 @@ const MAX_MEMBERS: &[(&str, &str, usize)] = &[
     ("labrpc/runtime/src/clients/extension.rs", "pub trait Stalls", 8),
     ("labrpc/runtime/src/clients/extension.rs", "pub trait Membership", 2),
     ("kvraft/host/src/protocol.rs", "pub trait Protocol", 20),
-    ("kvraft/host/src/protocol.rs", "pub struct Hooks", 8),
+    ("kvraft/host/src/protocol.rs", "pub struct Hooks", 9),
     ("kvraft/host/src/dispatch.rs", "pub trait Dispatch", 18),
     ("kvraft/host/src/metrics.rs", "pub trait Metrics", 4),
     ("kvraft/host/src/links.rs", "pub trait Links", 6),
