@@ -13,6 +13,7 @@ from typing import NamedTuple
 from servers import Client, Cluster, RedisServer, Servers, encode, program
 
 BATCH = 1000
+EVICTING = ["--database-limit=0=1GB:allkeys-lru"]
 # A server needs this time to save a snapshot, to drop its log, and to return free memory.
 REST_SECONDS = 20
 SCATTERING_PRIME = 2_654_435_761
@@ -50,7 +51,7 @@ def main() -> None:
         for counters in KINDS:
             servers: dict[str, Servers] = {
                 "kvraft": Cluster(options.kvraft, next(ports), size=1),
-                "kvraft, evicting": Cluster(options.kvraft, next(ports), ["--database-limit=0=1GB:allkeys-lru"], size=1),
+                "kvraft, evicting": Cluster(options.kvraft, next(ports), EVICTING, size=1),
                 "Redis": RedisServer(options.redis, next(ports), ["--save", ""]),
             }
             for name, server in servers.items():
