@@ -110,6 +110,8 @@ struct Rpc {
     pause: Duration,
     /// Whether a copy may be in a log, without an answer.
     is_in_doubt: bool,
+    /// What it ends with at its deadline.
+    why_unanswered: NoAnswer,
     /// Whether it has waited for a survey, and has heard of no long work since.
     has_surveyed: bool,
     /// Whether it only waits for the answers to its copies.
@@ -197,6 +199,7 @@ impl Rpcs {
             asked: Vec::new(),
             pause: MIN_PAUSE,
             is_in_doubt: false,
+            why_unanswered: NoAnswer::NoMajority,
             has_surveyed: false,
             is_withdrawn: false,
         };
@@ -303,7 +306,10 @@ impl Rpcs {
             (Some(it @ (Outcome::Full(_) | Outcome::Unknown(NoAnswer::Forgotten))), _)
                 if !rpc.asked.is_empty() =>
             {
-                rpc.is_in_doubt |= matches!(it, Outcome::Unknown(_));
+                if let Outcome::Unknown(why) = it {
+                    rpc.is_in_doubt = true;
+                    rpc.why_unanswered = why;
+                }
                 rpc.sent = Some(Sent::To(rpc.asked[0].clone()));
                 return;
             }
@@ -395,7 +401,8 @@ impl Rpcs {
                     // The slots may be elsewhere by now.
                     view.is_urgent = true;
                 }
-                self.finish(id, Outcome::Unknown(NoAnswer::NoMajority));
+                let why = rpc.why_unanswered;
+                self.finish(id, Outcome::Unknown(why));
             } else {
                 self.unsent.push(id);
             }

@@ -345,6 +345,11 @@ fn a_command_follows_its_database_after_a_long_sync_of_its_server() {
 }
 
 #[test]
+fn a_forgotten_write_is_called_so_although_a_server_still_owes_its_answer() {
+    passes(include_str!("forgotten-beside-a-slow-sync.json"));
+}
+
+#[test]
 fn a_read_is_not_repeated_while_its_long_reply_is_on_its_way() {
     passes(include_str!("long_reply_during_move.json"));
 }
