@@ -115,6 +115,8 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     /// waits. It asks after `delay`, in which the driver looks at its own clients.
     pub fn recover(&mut self, now: Instant, delay: Duration) {
         self.record_stall_call(&StallCall::Recover(delay));
+        // The driver looks at its deadlines before the next step, and must know of the stall then.
+        self.before_step(now, false);
         self.server.begin_recovery(now + delay);
     }
 

@@ -390,3 +390,8 @@ fn a_getdel_that_is_repeated_after_a_split_gets_its_first_reply() {
 fn a_transaction_on_one_key_gets_no_crossslot_if_a_split_comes_before_its_exec() {
     passes(include_str!("split_before_exec.json"));
 }
+
+#[test]
+fn a_long_sync_disconnects_no_subscriber() {
+    passes(include_str!("subscriber-during-a-long-sync.json"));
+}
