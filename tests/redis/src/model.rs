@@ -215,7 +215,11 @@ impl Call {
         match action {
             Action::Watch(mark) => self.state.unchanged.insert(mark.clone()),
             Action::Prevented(marks) => !self.unwatch(marks),
-            Action::Refused(steps) => steps.iter().all(|step| self.step(step)),
+            Action::Refused(steps) => {
+                // Only the size of this state counts, and no subscriber gets its messages.
+                self.state.due.clear();
+                steps.iter().all(|step| self.step(step))
+            }
             Action::Commands(marks, steps) => {
                 self.unwatch(marks) && steps.iter().all(|step| self.step(step))
             }

@@ -395,3 +395,8 @@ fn a_transaction_on_one_key_gets_no_crossslot_if_a_split_comes_before_its_exec()
 fn a_long_sync_disconnects_no_subscriber() {
     passes(include_str!("subscriber-during-a-long-sync.json"));
 }
+
+#[test]
+fn a_refused_transaction_publishes_nothing() {
+    passes(include_str!("refused-with-a-message.json"));
+}
