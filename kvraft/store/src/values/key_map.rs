@@ -5,7 +5,7 @@
 //! sorted vector that has hardly more places than entries.
 //!
 //! A key can also have a [deadline](deadlines) and a [last use](uses). A leaf has these in
-//! [columns](column), so they take about nine bytes each, and none in a leaf without them.
+//! [columns](Column), so they take about nine bytes each, and none in a leaf without them.
 
 mod column;
 mod deadlines;
