@@ -273,7 +273,7 @@ impl<'a> Executor<'a> {
                 // An exceeded limit is final. A full store or an empty queue is not.
                 needs_entry |= matches!(&response, Response::Value(Some(reply)) if !is_null(reply));
                 responses.truncate(start);
-                // The sender repeats no marked unit that is too large, so the order is safe.
+                // The sender never repeats a marked unit after `Full`, so later units may run.
                 let goes_on = units.are_marked() && response == Response::Failed(Failure::Full);
                 responses.resize(start + unit.len(), response);
                 if goes_on && self.has_time() {

@@ -149,7 +149,8 @@ impl Values {
         let slots = self.index.iter().flat_map(move |index| index.slots.range(slots.clone()));
         let now = self.deadlines.now();
         slots.flat_map(move |(slot, keys)| {
-            keys.sizes.mostly_live_keys(after.filter(|_| first == Some(*slot)), now)
+            let after = if first == Some(*slot) { after } else { None };
+            keys.sizes.mostly_live_keys(after, now)
         })
     }
 

@@ -97,9 +97,12 @@ impl Client {
         let (Some(line), Some(conversation)) = (&mut self.line, self.history.last_mut()) else {
             return false;
         };
+        if line.stream != stream {
+            return false;
+        }
         let is_late = |it: &Request| it.sent > after;
         let first = conversation.requests[line.answered..].iter().position(is_late);
-        let Some(first) = first.filter(|_| line.stream == stream) else { return false };
+        let Some(first) = first else { return false };
         line.retracted = conversation.requests.drain(line.answered + first..).next();
         true
     }

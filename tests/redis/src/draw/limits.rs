@@ -67,7 +67,11 @@ fn cache(rng: &mut Rng, seed: u64) -> Case {
     let limit = rng.between(400..2_000);
     add_quota(rng, &mut case, limit as usize);
     let mut families = vec![USUAL, USUAL];
-    families.extend(OPTIONAL.iter().filter(|_| rng.chance(1, 3)));
+    for family in OPTIONAL {
+        if rng.chance(1, 3) {
+            families.push(family);
+        }
+    }
     let longest = pick(rng, &[limit / 3, limit / 2, limit]);
     let max_templates = pick(rng, &[1, 1, 4]);
     case.clients.clear();

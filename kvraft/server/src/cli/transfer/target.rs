@@ -131,7 +131,8 @@ impl Target {
     }
 
     fn receipt(&self) -> Option<String> {
-        self.receipt.clone().filter(|_| !self.full_databases.contains(&self.report.database))
+        let is_full = self.full_databases.contains(&self.report.database);
+        if is_full { None } else { self.receipt.clone() }
     }
 
     /// Selects the database for the next keys, and finds out what it takes.
