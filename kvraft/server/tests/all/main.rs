@@ -32,6 +32,7 @@ mod import;
 mod info;
 #[cfg(unix)]
 mod live_data;
+#[cfg(unix)]
 mod machine;
 #[cfg(unix)]
 mod members;
