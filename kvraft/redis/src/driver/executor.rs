@@ -284,7 +284,7 @@ impl<'a> Executor<'a> {
             let spent = &self.db.spent;
             let is_long_read =
                 spent.reply_bytes > MAX_LOGGED_READ && unit.iter().all(Command::is_read);
-            if is_logged && needs_entry && is_long_read {
+            if is_logged && start > 0 && is_long_read {
                 responses.truncate(start);
                 break;
             }

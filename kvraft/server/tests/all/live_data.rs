@@ -76,6 +76,16 @@ fn each_write_of_a_pipeline_is_refused_alone() {
 }
 
 #[test]
+fn a_long_read_behind_a_refused_write_stays_out_of_the_log() {
+    let Limited { client, .. } = &mut start("--database-limit 0=100KB --log-limit 64MiB");
+    repeat(client, 1, "'rpush', 'jobs', string.rep('x', 99900)");
+    let before = log_bytes(client);
+    let answers = pipeline(client, "RPUSH jobs 1|LINDEX jobs 0");
+    assert!(answers.starts_with("OOM") && answers.ends_with('x'));
+    assert!(log_bytes(client) < before + 10_000);
+}
+
+#[test]
 fn a_pipeline_may_write_more_than_a_cache_holds() {
     let Limited { client, .. } = &mut start("--database-limit 0=10KB:allkeys-lru");
     let writes: Vec<String> = (0..1_500).map(|it| format!("SETRANGE {it} 999 x")).collect();
