@@ -167,7 +167,7 @@ pub fn count(history: &[Conversation], notes: &[(&'static str, u64)], has_types:
             errors.iter().copied().filter(|error| reply.is_error(error)).for_each(&mut add);
         }
         answer.messages.iter().for_each(|_| add(MESSAGE));
-        if answer.nulls.contains(&b'_') {
+        if answer.types.contains(&b'_') {
             add(RESP3);
         }
         match &answer.reply {

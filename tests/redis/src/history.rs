@@ -1,6 +1,6 @@
 //! What the clients of a run have seen.
 
-use crate::reply::{Nulls, Reply};
+use crate::reply::{Reply, Types};
 use crate::words::{Words, is, show_all};
 use labgob::Bytes;
 use labrpc::{NodeId, SimTime};
@@ -35,7 +35,7 @@ pub struct Request {
 
 pub struct Answer {
     pub reply: Reply,
-    pub nulls: Nulls,
+    pub types: Types,
     pub at: SimTime,
     /// The messages between this answer and the next one.
     pub messages: Vec<(SimTime, Words)>,

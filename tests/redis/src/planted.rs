@@ -49,8 +49,8 @@ impl Planted {
             Self::Reply(command, line) => {
                 let (conversation, place) = find(history, command);
                 let answer = conversation.requests[place].answer.as_mut().expect("it is answered");
-                answer.nulls.clear();
-                let reply = Reply::parse(&mut format!("{line}\r\n").as_bytes(), &mut answer.nulls);
+                answer.types.clear();
+                let reply = Reply::parse(&mut format!("{line}\r\n").as_bytes(), &mut answer.types);
                 answer.reply = reply.ok().flatten().expect("a planted reply is RESP");
             }
             Self::Close(command) | Self::Break(command) => {

@@ -21,8 +21,8 @@ pub enum Reply {
     Any,
 }
 
-/// The first bytes of the nulls in an answer. They differ between the protocols.
-pub type Nulls = Vec<u8>;
+/// The type bytes of an answer that depend on the protocol: nulls, doubles, maps and pushes.
+pub type Types = Vec<u8>;
 
 impl Reply {
     pub fn ok() -> Self {
@@ -74,7 +74,7 @@ impl Reply {
 
     /// Takes the first answer from `input`. Returns `None` if it is incomplete; `input` is of no
     /// use then.
-    pub fn parse(input: &mut &[u8], nulls: &mut Nulls) -> Result<Option<Self>, String> {
+    pub fn parse(input: &mut &[u8], types: &mut Types) -> Result<Option<Self>, String> {
         let Some(end) = input.windows(2).position(|it| it == b"\r\n") else { return Ok(None) };
         let line = &input[..end];
         *input = &input[end + 2..];
@@ -82,13 +82,16 @@ impl Reply {
         let (&kind, text) = line.split_first().ok_or_else(invalid)?;
         let text = String::from_utf8_lossy(text);
         let length = || text.parse::<usize>().map_err(|_| invalid());
+        if b",%>".contains(&kind) {
+            types.push(kind);
+        }
         Ok(Some(match (kind, &*text) {
             (b'+', _) => Self::Status(text.into()),
             (b'-', _) => Self::Error(text.into()),
             (b':', _) => Self::Integer(text.parse().map_err(|_| invalid())?),
             (b',', _) => Self::Bulk((*text).into()),
             (b'_', "") | (b'$' | b'*', "-1") => {
-                nulls.push(kind);
+                types.push(kind);
                 Self::Null
             }
             (b'$', _) => {
@@ -100,7 +103,7 @@ impl Reply {
             }
             (b'*' | b'%' | b'>', _) => {
                 let count = length()? * if kind == b'%' { 2 } else { 1 };
-                let elements = (0..count).map(|_| Self::parse(input, nulls).transpose());
+                let elements = (0..count).map(|_| Self::parse(input, types).transpose());
                 let elements: Option<Result<_, _>> = elements.collect();
                 let Some(elements) = elements else { return Ok(None) };
                 // In RESP2, the answer to `XREAD` is an array of pairs.

@@ -265,8 +265,8 @@ impl Client {
         };
         let mut used = 0;
         loop {
-            let (mut rest, mut nulls) = (&line.input[used..], Vec::new());
-            let Some(reply) = Reply::parse(&mut rest, &mut nulls)? else { break };
+            let (mut rest, mut types) = (&line.input[used..], Vec::new());
+            let Some(reply) = Reply::parse(&mut rest, &mut types)? else { break };
             used = line.input.len() - rest.len();
             if let Some(message) = reply.message()
                 && let [.., Request { answer: Some(last), .. }] =
@@ -275,7 +275,7 @@ impl Client {
                 last.messages.push((now, message));
                 continue;
             }
-            // A full leader refuses a write when it arrives. The oracle judges that like any refusal.
+            // A full leader refuses a write when it arrives. The oracle judges that as usual.
             if line.answered == conversation.requests.len() && reply.is_error("OOM") {
                 conversation.requests.extend(line.retracted.take());
             }
@@ -292,7 +292,7 @@ impl Client {
                 }
                 _ => {}
             }
-            request.answer = Some(Answer { reply, nulls, at: now, messages: Vec::new() });
+            request.answer = Some(Answer { reply, types, at: now, messages: Vec::new() });
             line.answered += 1;
         }
         line.input.drain(..used);

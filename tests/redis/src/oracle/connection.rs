@@ -85,7 +85,7 @@ pub(super) fn read<'a>(
             (false, _) => {
                 reader.place.1 += 1;
                 reader.read(request)?;
-                reader.check_nulls(request)?;
+                reader.check_types(request)?;
                 let waits = request.timeout().is_some() || request.is_for_subscribers();
                 reader.is_closing |= waits
                     && conversation.is_closed
@@ -219,19 +219,22 @@ impl<'a> Reader<'a, '_> {
         expect(request, &Reply::Array(elements))
     }
 
-    fn check_nulls(&self, request: &Request) -> Checked {
+    /// Checks that an answer is in the protocol of its connection, and has the right kind of null.
+    fn check_types(&self, request: &Request) -> Checked {
         let Some(answer) = &request.answer else { return Ok(()) };
-        let is_array = answer.reply == Reply::Null && is(&request.words[0], "EXEC");
-        let expected = match (self.is_resp3, is_array) {
-            (true, _) => b'_',
-            (false, true) => b'*',
-            (false, false) => b'$',
+        let is_named = |name| is(&request.without_once()[0], name);
+        let has_null_array = request.timeout().is_some()
+            || ["EXEC", "XREAD", "XREADGROUP"].into_iter().any(is_named);
+        let allowed: &[u8] = match answer.reply {
+            _ if self.is_resp3 => b"_,%>",
+            Reply::Null if has_null_array => b"*",
+            Reply::Array(_) if self.facts.case.has_types => b"$*",
+            _ => b"$",
         };
-        let is_typed = |null| self.facts.case.has_types && null == b'*' && !self.is_resp3;
-        if answer.nulls.iter().all(|null| *null == expected || is_typed(*null)) {
+        let Some(&wrong) = answer.types.iter().find(|it| !allowed.contains(it)) else {
             return Ok(());
-        }
-        Err(request.failure(WRONG, &format!("a null must begin with {}", char::from(expected))))
+        };
+        Err(request.failure(WRONG, &format!("its protocol has no `{}` here", char::from(wrong))))
     }
 
     /// Returns what [`refusals::fate`] does, and lets the model judge a refusal for the limit.
