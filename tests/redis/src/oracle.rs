@@ -140,10 +140,12 @@ fn check_database(mut facts: Facts<'_>, history: &[&Conversation]) -> Result<boo
             keys.extend(spec.keys(words).filter(|key| key.len() <= MAX_KEY).cloned());
         }
     }
-    // The model applies these two, so they count once for each database.
+    // The model applies these excuses, so they count once for each database.
     facts.excuses(Excuse::LateExpiry, !facts.case.is_quiet());
     let evicts = facts.quota.is_some_and(|it| it.evicts != Evicts::Nothing);
     facts.excuses(Excuse::AnyVictim, evicts && !facts.has_one_leader());
+    facts.excuses(Excuse::SplitLimit, facts.quota.is_some() && facts.may_split);
+    facts.excuses(Excuse::FewerEntries, facts.quota.is_some() && !facts.consumed.is_empty());
     let (mut ops, mut copies) = (Vec::new(), Vec::new());
     for (number, conversation) in history.iter().enumerate() {
         connection::read(&facts, number, conversation, &mut ops, &mut copies)?;

@@ -230,7 +230,8 @@ fn check_room(
     if facts.excuses(Excuse::RefusedTogether, may_exceed && may_share_refusal(facts, request)) {
         return Ok(Fate::Refused);
     }
-    if facts.excuses(Excuse::OverLimit, limit.is_some() && facts.has_one_leader()) {
+    let model_knows_size = facts.has_one_leader() && !facts.is_checked_by_slot();
+    if facts.excuses(Excuse::OverLimit, limit.is_some() && model_knows_size) {
         return Ok(Fate::OverLimit);
     }
     // A leader that is replaced can refuse a write because of others that are never committed.

@@ -211,6 +211,17 @@ fn row(excuse: Excuse) -> Row {
             .quota(100, "nothing")
             .plant(json!({"command": ["SET", "SET a v^36"]}))
             .unless(CaseBuilder::at_unlimited_server),
+        Excuse::SplitLimit => sends("SET a v^35|DEL a")
+            .whole()
+            .with("joined", 1.into())
+            .quota(100, "nothing")
+            .plant(json!({"command": ["SET", "SET a v^36"]}))
+            .unless(|it| it.with("layout", "split".into())),
+        Excuse::FewerEntries => sends("XGROUP CREATE x g 0 MKSTREAM|XADD x * f 1|XADD x * f 2")
+            .at(100, 0, "XREADGROUP GROUP g c COUNT 1 STREAMS x >")
+            .quota(1_020, "nothing")
+            .plant(json!({"command": ["XREADGROUP", "XREADGROUP GROUP g c STREAMS x >"]}))
+            .unless(|it| it.quota(1_000, "nothing")),
         Excuse::ClerkTimeout => clerk_says("unavailable").unless_real(|it| {
             it.with("clerk_timeouts_ms", json!([100])).with("faults", json!(["50ms pause n0"]))
         }),
