@@ -63,7 +63,9 @@ pub(super) fn orphan(
     });
     let may_forget_reply = facts.case.limits.reply_bytes.is_some() && facts.case.may_time_out();
     let may_forget = may_forget_reply || facts.case.limits.sessions.is_some();
-    let is_broken = request.answer.is_none() && !conversation.is_closed;
+    // Such a client reads until its server drops it, so it misses no answer.
+    let has_read_all = conversation.is_half_closed && !facts.case.has_faults();
+    let is_broken = request.answer.is_none() && !conversation.is_closed && !has_read_all;
     let may_lose = facts.excuses(Excuse::LostConnection, is_broken)
         || facts.excuses(Excuse::LostServer, has_died)
         || facts.excuses(Excuse::LostReply, may_forget)

@@ -185,9 +185,10 @@ fn row(excuse: Excuse) -> Row {
         Excuse::SlowMessages => {
             closes("HELLO 3;SUBSCRIBE c|PING", "PING").moving().unless(|it| it.limit("piece_ms", 1))
         }
-        Excuse::LostConnection => {
-            closes(POP, "BLPOP").faulty().unless(|it| it.plant(json!({"break": "BLPOP"})))
-        }
+        Excuse::LostConnection => sends("RPUSH {a}q job")
+            .ending(100, 0, "BLPOP {a}q 1", &json!("half_close"))
+            .plant(json!({"break": "BLPOP"}))
+            .unless(CaseBuilder::faulty),
         Excuse::LostServer => replies(POP, UNKNOWN)
             .with("servers", 3.into())
             .with("faults", json!(["300ms crash n1"]))
