@@ -81,7 +81,7 @@ impl Quota {
         // Writes that can never fit must not empty the cache.
         let can_fit = draft.written_size(first_effect) <= allowed;
         let wanted = if can_fit { (size - limit).min(growth + CATCH_UP_BYTES) } else { 0 };
-        let victims = draft.victims(wanted, first_effect);
+        let victims = draft.victims(self.limit.policy, wanted, first_effect);
         if size.saturating_sub(victims.bytes) > size_before.max(allowed) {
             self.on_refusal(now, size_before);
             return Err(Failure::Full);

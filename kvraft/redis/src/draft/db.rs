@@ -152,7 +152,8 @@ impl<'a> Db<'a> {
     /// Returns how much a command that takes jobs may add to a key, in a database with a limit.
     pub fn room_for_workers(&self, key: &[u8]) -> Option<usize> {
         let quota = self.host.shared.quotas.get(self.database)?;
-        Some(quota.limit_for_workers().saturating_sub(self.draft.size_after_evictions(key)))
+        let size = self.draft.size_after_evictions(quota.limit.policy, key);
+        Some(quota.limit_for_workers().saturating_sub(size))
     }
 
     /// Clears all databases but the selected one. No other request may follow in this execution.

@@ -86,6 +86,18 @@ fn a_long_read_behind_a_refused_write_stays_out_of_the_log() {
 }
 
 #[test]
+fn the_first_pipeline_of_a_new_database_evicts() {
+    let Limited { client, .. } =
+        &mut start("--database-limit 1=2KB:allkeys-lru,2=2KB:volatile-lru");
+    let writes = ["a", "b", "c"].map(|key| format!("SET {key} {:0800} EX 9000", 0));
+    for select in ["SELECT 1", "SELECT 2"] {
+        client.expect(&[(select, "OK")]);
+        assert_eq!(pipeline(client, &writes.join("|")), "OK|OK|OK");
+        assert_eq!(pipeline(client, "EXISTS a|EXISTS b c"), "0|2");
+    }
+}
+
+#[test]
 fn a_pipeline_may_write_more_than_a_cache_holds() {
     let Limited { client, .. } = &mut start("--database-limit 0=10KB:allkeys-lru");
     let writes: Vec<String> = (0..1_500).map(|it| format!("SETRANGE {it} 999 x")).collect();

@@ -90,6 +90,11 @@ fn cache(rng: &mut Rng, seed: u64) -> Case {
         pipelines.sort_by_key(|it| it.at_ms);
         case.clients.push(pipelines);
     }
+    if rng.chance(1, 8) {
+        // The request that creates the database must evict already.
+        let writes = KEYS[..STRINGS].iter().map(|key| format!("SET {key} v^{} EX 900", limit / 3));
+        case.clients[0][0].commands = writes.collect();
+    }
     case
 }
 

@@ -1,4 +1,6 @@
 //! Chooses the keys to evict, and deletes them in a draft.
+//!
+//! The caller names the policy, because a database that this draft creates doesn't have it yet.
 
 use super::{Draft, LeastRecentlyUsed, Value, size_of};
 use crate::calls::Effect;
@@ -44,9 +46,9 @@ impl<'a> Draft<'a> {
     }
 
     /// Estimates the size after evicting all keys that the policy allows, except this one.
-    pub fn size_after_evictions(&self, spared: &[u8]) -> usize {
+    pub fn size_after_evictions(&self, policy: Policy, spared: &[u8]) -> usize {
         let deadlines = &self.base.deadlines;
-        let evictable = match self.base.policy {
+        let evictable = match policy {
             Policy::NoEviction => 0,
             Policy::AllKeysLru => self.size,
             Policy::VolatileLru => deadlines.all().bytes - deadlines.expired_by(self.now).bytes,
@@ -57,7 +59,7 @@ impl<'a> Draft<'a> {
 
     /// Returns the least recently used keys that have `wanted` bytes together, or all that the
     /// policy allows. It spares the keys that the effects from this one on have written.
-    pub fn victims(&mut self, wanted: usize, first_effect: usize) -> Victims<'a> {
+    pub fn victims(&mut self, policy: Policy, wanted: usize, first_effect: usize) -> Victims<'a> {
         let rest = mem::replace(&mut self.evictable, self.base.map.least_recently_used());
         let mut victims = Victims { keys: Vec::new(), bytes: 0, alive: 0, rest };
         while victims.bytes < wanted
@@ -74,21 +76,27 @@ impl<'a> Draft<'a> {
                 victims.add(entry.key(), entry.value().size());
             }
         }
-        if victims.bytes < wanted && self.base.policy != Policy::NoEviction {
-            self.add_changed_victims(&mut victims, wanted, first_effect);
+        if victims.bytes < wanted && policy != Policy::NoEviction {
+            self.add_changed_victims(&mut victims, policy, wanted, first_effect);
         }
         victims
     }
 
     /// Adds keys that only the effects before `end` have written, by their last write.
-    fn add_changed_victims(&self, victims: &mut Victims<'_>, wanted: usize, end: usize) {
+    fn add_changed_victims(
+        &self,
+        victims: &mut Victims<'_>,
+        policy: Policy,
+        wanted: usize,
+        end: usize,
+    ) {
         let mut seen = self.written(end);
         let keys = self.effects[..end].iter().rev().filter_map(Effect::key);
         let latest_first: Vec<&Bytes> = keys.filter(|key| seen.insert(key)).collect();
         for key in latest_first.into_iter().rev() {
             if victims.bytes < wanted
                 && let Some(Some(entry)) = self.changed.get(key)
-                && self.base.policy.may_evict(entry.deadline.is_some())
+                && policy.may_evict(entry.deadline.is_some())
             {
                 victims.add(key, entry.value.size());
             }
@@ -129,7 +137,7 @@ mod tests {
             values.set_deadline(&key, Some(0));
         }
         values.check_invariants();
-        let victims = Draft::for_writes(&values, Stamp::default()).victims(1, 0);
+        let victims = Draft::for_writes(&values, Stamp::default()).victims(values.policy, 1, 0);
         assert_eq!((victims.keys.len(), victims.alive), (KEYS_AT_ONCE + 1, 0));
     }
 }
