@@ -147,3 +147,11 @@ fn trial(names: &[String], seeds: u64, only_adversary: bool) -> io::Result<u8> {
     }
     Ok(WELL)
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_manual_has_valid_command_lines() {
+        manual::check::<super::CommandLine>("designs");
+    }
+}

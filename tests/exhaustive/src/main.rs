@@ -196,3 +196,11 @@ fn print(
         Verdict::Violated(_) => FAILED,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_manual_has_valid_command_lines() {
+        manual::check::<super::Arguments>("exhaustive");
+    }
+}

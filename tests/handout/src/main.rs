@@ -82,3 +82,11 @@ fn run(Arguments { folder, year, mut labs, give, safety_cap }: Arguments) -> Res
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_manual_has_valid_command_lines() {
+        manual::check::<super::Arguments>("handout");
+    }
+}

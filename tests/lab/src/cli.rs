@@ -280,3 +280,21 @@ fn dispatch(
         Some(Command::Scale(it)) => scale::scale(catalogue, it, console),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{Catalogue, check_first_word, grammar};
+
+    #[test]
+    fn the_manual_has_valid_command_lines() {
+        let catalogue = Catalogue::reference();
+        manual::check_with("lab", |words| {
+            let grammar = grammar(&catalogue);
+            let words: Vec<_> = words.iter().map(Into::into).collect();
+            if check_first_word(&catalogue, &grammar, &words).is_err() {
+                return Err(clap::Error::new(clap::error::ErrorKind::InvalidSubcommand));
+            }
+            grammar.try_get_matches_from(words).map(drop)
+        });
+    }
+}

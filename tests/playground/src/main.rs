@@ -45,3 +45,11 @@ fn main() -> ExitCode {
     }
     ExitCode::from(u8::from(run.outcome().is_err()))
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_manual_has_valid_command_lines() {
+        manual::check::<super::Arguments>("playground");
+    }
+}

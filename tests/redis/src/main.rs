@@ -188,3 +188,11 @@ fn report(seed: u64, mut failure: Failure, arguments: &Arguments) -> Result<(), 
     println!("To run it again: cargo run --release -p redis -- replay {file}");
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_manual_has_valid_command_lines() {
+        manual::check::<super::Arguments>("redis");
+    }
+}

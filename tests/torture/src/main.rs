@@ -207,4 +207,9 @@ mod tests {
         let output = Arguments::try_parse_from(["torture", "--version"]).map(drop).unwrap_err();
         assert_eq!(output.to_string(), format!("torture {}\n", labgob::internal::RELEASE));
     }
+
+    #[test]
+    fn the_manual_has_valid_command_lines() {
+        manual::check::<Arguments>("torture");
+    }
 }

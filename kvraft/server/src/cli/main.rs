@@ -192,4 +192,9 @@ mod tests {
     fn the_release_is_the_version_of_this_package() {
         assert_eq!(labgob::internal::RELEASE, env!("CARGO_PKG_VERSION"));
     }
+
+    #[test]
+    fn the_manual_has_valid_command_lines() {
+        manual::check::<Arguments>("kvraft");
+    }
 }

@@ -137,4 +137,9 @@ mod tests {
         let output = Arguments::try_parse_from(["grader", "--version"]).map(drop).unwrap_err();
         assert_eq!(output.to_string(), format!("grader {}\n", labgob::internal::RELEASE));
     }
+
+    #[test]
+    fn the_manual_has_valid_command_lines() {
+        manual::check::<Arguments>("grader");
+    }
 }

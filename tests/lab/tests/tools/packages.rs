@@ -40,6 +40,7 @@ const BUILDS_ON: &[(&str, &[&str])] = &[
     ("designs", &["lab"]),
     // Tools.
     ("support", &["labgob"]),
+    ("manual", &[]),
     ("process", &[]),
     ("protocols", &["labrpc"]),
     ("handout", &["labgob"]),
