@@ -20,3 +20,11 @@ fn each_lab_opens_with_the_same_short_example_in_its_readme_and_its_documentatio
         assert!(example.len() <= 20, "{package}'s example has {} lines", example.len());
     }
 }
+
+/// The block is marked `rs`, so that rustdoc leaves it out of this package's documentation tests.
+#[test]
+fn the_main_readme_quotes_the_tested_example_of_the_library() {
+    let (_, rest) = include_str!("../../../../README.md").split_once("```rs").unwrap();
+    let (code, _) = rest.split_once("```").unwrap();
+    assert!(include_str!("../../../../kvraft/replicated/examples/counter.rs").contains(code));
+}
