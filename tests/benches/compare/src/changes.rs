@@ -20,6 +20,8 @@ pub async fn measure(kind: Kind, program: &Path) -> Result<[Duration; 4], Box<dy
     let (second, port) = ((first + 1) % 3, cluster.ports[(first + 2) % 3]);
     let (mut operator, is_grpc) = (Operator { cluster, kind, program, port }, kind == Kind::Etcd);
     crate::load::fill(port, is_grpc).await?;
+    // A warm-up, in which the servers finish the work that the filling has caused.
+    longest_wait(port, is_grpc, async { Ok(()) }).await?;
     let undisturbed = longest_wait(port, is_grpc, async { Ok(()) }).await?;
     let hand_over = longest_wait(port, is_grpc, operator.lead(first, second)).await?;
     let replacement = longest_wait(port, is_grpc, operator.replace_leader(second)).await?;
