@@ -1,11 +1,11 @@
-//! Checks the examples in `docs/embed/SERVICE.md`.
+//! Checks the examples in `guide/service.txt`, the text of this package's module `guide`.
 
 use clap::Parser;
 use kvraft_server::serve::Serve;
 use kvraft_server::with_config_file;
 use std::ffi::OsStr;
 
-const GUIDE: &str = include_str!("../../../../docs/embed/SERVICE.md");
+const GUIDE: &str = include_str!("../../guide/service.txt");
 const TEST: &str = include_str!("../../../../tests/harness/src/service/tester.rs");
 const EXAMPLE: &str = include_str!("../../examples/lock_server.rs");
 const EMBEDDED: &str = include_str!("../../examples/embedded.rs");
