@@ -1,4 +1,4 @@
-//! Uses the store that `kvraft local` has started.
+//! Calls the local cluster that `kvraft` starts when it is run without arguments.
 
 use replicated::Clerk;
 

@@ -1,4 +1,4 @@
-//! Start three servers, with the arguments 1, 2 and 3. Without an argument, it is a client.
+//! Runs a server if its argument is 1, 2 or 3, and a client if it has no argument.
 
 use replicated::{At, Client, Machine, Queryable, Replica};
 use serde::{Deserialize, Serialize};

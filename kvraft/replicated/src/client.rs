@@ -1,9 +1,9 @@
-//! Calls a cluster from another process: a [`Clerk`] the store `kvraft`, and a [`Client`] the
-//! servers of a [`Machine`](crate::Machine).
+//! Calls a cluster from another process. A [`Clerk`] calls the store `kvraft`, and a [`Client`]
+//! calls the servers of a [`Machine`](crate::Machine).
 //!
-//! Both find the leader, and repeat a call at other servers until it has a reply. The call still
-//! takes effect once. They follow changes of the membership, and never use a server of another
-//! cluster. Clones share one thread and its connections.
+//! Both find the leader, and retry a call until it gets a reply or times out. A write takes effect
+//! at most once, and exactly once on success. Clients follow membership changes, and never use a
+//! server of another cluster. Clones share one thread and its connections.
 //!
 //! Added in version 0.6.0.
 

@@ -38,14 +38,14 @@ impl<C> Builder<C> {
         Self { settings, allows_plain: false, cancels_on_drop: false, certificates: None, wrap }
     }
 
-    /// Logs in: at the store with its password or a user's, and at a machine with the
+    /// Logs in: at the store with its password or a user's, and at a `Replica` with the
     /// [password for clients](crate::Builder::client_password). A line break at its end is ignored.
     pub fn password(mut self, password: impl Into<String>) -> Self {
         self.settings.password = Some(password.into().trim_end_matches(['\r', '\n']).into());
         self
     }
 
-    /// Uses TLS, which servers on other machines need. The folder needs only `authority.crt`, the
+    /// Uses TLS, which servers on other hosts need. The folder needs only `authority.crt`, the
     /// certificate authority (CA). It needs the feature `tls`.
     pub fn certificates(mut self, folder: impl Into<PathBuf>) -> Self {
         self.certificates = Some(folder.into());

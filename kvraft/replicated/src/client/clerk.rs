@@ -10,7 +10,7 @@ use kvraft_resp::Value;
 use std::time::Duration;
 
 /// A client of the store `kvraft`, from its version 0.5.0 on, with or without groups. Each write
-/// takes effect once, whichever servers fail and whichever slots move meanwhile.
+/// takes effect at most once, and exactly once on success, even if servers fail or slots move.
 ///
 /// ```no_run
 #[doc = include_str!("../../examples/clerk.rs")]
@@ -80,6 +80,8 @@ impl Clerk {
     /// Commands that block, subscribe, change their connection or form a transaction are
     /// [invalid](super::ErrorKind::Invalid). For several steps at one moment, send a script with
     /// `EVAL`.
+    ///
+    /// `SCRIPT` changes no keys, so the clerk retries it without a session, and it can run twice.
     pub fn command(&self, words: impl IntoIterator<Item: AsRef<[u8]>>) -> Pending<Value, Error> {
         let words: Vec<_> = words.into_iter().collect();
         match request_of(&words) {
@@ -109,7 +111,7 @@ impl Builder<Clerk> {
         self
     }
 
-    /// Reaches other machines without [certificates](Self::certificates), if their servers allow
+    /// Reaches other hosts without [certificates](Self::certificates), if their servers allow
     /// that. The password and the data then travel unencrypted.
     pub fn allow_plain(mut self) -> Self {
         self.allows_plain = true;

@@ -138,7 +138,7 @@ impl<T> Drop for CallHandle<T> {
 /// The calls of a [`Clerk`](super::Clerk) or a [`Client`](super::Client).
 impl<T> Pending<T, Error> {
     /// Goes on with the same call, for one more timeout. Wait for its result again afterwards. It
-    /// takes effect once, however often it is resumed.
+    /// takes effect at most once, however often it is resumed.
     ///
     /// This is possible until the program has taken a reply, or an error that
     /// [can't be resumed](Error::can_resume). Otherwise, the next result is [`ErrorKind::Invalid`].

@@ -15,7 +15,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 /// Calls a [`Machine`] from another process, if its servers [allow](crate::Builder::serve_calls)
-/// that. Each call takes effect once, whichever servers fail meanwhile.
+/// that. Each call takes effect at most once, and exactly once on success, even if servers fail.
 ///
 /// ```no_run
 #[doc = include_str!("../../examples/tickets.rs")]
