@@ -11,12 +11,14 @@ These pages are in the folder `docs` of this package's repository.
 |---|---|
 | limits | `use/LIMITS.md` |
 | metrics and alert rules | `operate/MONITORING.md` |
-| the program `kvraft` | `operate/SERVER.md` |
+| the program `kvraft`, and choosing ports | `operate/SERVER.md` |
 | adding, replacing and removing servers | `operate/MEMBERS.md` |
 | lost and damaged disks, a lost majority | `operate/RECOVERY.md` |
 | the web page of a simulated run | `learn/TRACES.md` |
-| a `Service` with its own protocol | `embed/SERVICE.md` |
 | measurements | `internals/PERFORMANCE.md` |
+
+The repository's `README.md` explains installation, and its `CHANGELOG.md` has the upgrade steps.
+The guide to writing a `Service` is the module `guide` of the package `kvraft-server`.
 "]
 
 #[doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/tables.txt"))]

@@ -3,8 +3,8 @@
 //!
 //! Implement [`Machine`] for the state, and start a [`Replica`] in each process.
 //! Begin with the [guide]. It also explains [states that grow](guide::tables), and
-//! [upgrades](guide::versions). Other processes call the state with a [`Client`], and the store
-//! `kvraft` with a [`Clerk`].
+//! [upgrades](guide::versions). Other processes call your state machine with a [`Client`]. A
+//! [`Clerk`] is the client of the key/value store `kvraft`.
 //!
 //! ```no_run
 #![doc = include_str!("../examples/counter.rs")]
@@ -12,8 +12,8 @@
 //!
 //! | feature | adds |
 //! |---|---|
-//! | `tls` | certificates, which servers on several machines need |
-//! | `testing` | the module `testing`, which runs a machine in a simulator, with crashes and partitions |
+//! | `tls` | certificates, which servers on several hosts need |
+//! | `testing` | the module `testing`, which simulates your state machine under faults |
 
 // Each module uses only the modules below it:
 //

@@ -3,6 +3,9 @@
 //! The servers run the code of a [`Replica`](crate::Replica), with simulated disks, network and
 //! clocks. A seed decides every fault, so a failure can be repeated.
 //!
+//! Simulations run several times slower without optimisation. Set `opt-level = 1` under
+//! `[profile.dev]` in your workspace's root manifest: Cargo ignores the profiles of dependencies.
+//!
 //! Feeds and the tasks of a program aren't simulated. Test them on a [`LocalCluster`].
 
 mod history;

@@ -44,7 +44,7 @@ impl Admin {
     }
 
     /// Logs in with the [password](crate::Builder::password) of the servers. Servers without a
-    /// password answer only on their own machine.
+    /// password answer only on their own host.
     pub fn password(mut self, password: impl Into<String>) -> Self {
         self.client.password = Some(password.into());
         self

@@ -103,14 +103,14 @@ impl<M: Machine> Builder<M> {
     }
 
     /// Uses TLS, with the files of `create_certificates` in this folder. Servers on several
-    /// machines need that, and it needs the feature `tls`.
+    /// hosts need that, and it needs the feature `tls`.
     pub fn certificates(mut self, folder: impl Into<PathBuf>) -> Self {
         self.options.certificates = Some(folder.into());
         self
     }
 
     /// Sets the password for `kvraft status`, `kvraft backup` and an [`Admin`](crate::Admin).
-    /// Without one, they work for all users of the server's own machine, and from no other.
+    /// Without one, they work for all users of the server's own host, and from no other.
     pub fn password(mut self, password: impl Into<String>) -> Self {
         self.options.password = Some(password.into());
         self

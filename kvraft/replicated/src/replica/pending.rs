@@ -78,8 +78,9 @@ impl<T, E: From<Error>> Pending<T, E> {
     }
 
     /// Does what [`wait`](Self::wait) does, but keeps the call, so that it can be
-    /// [resumed](Self::resume). The asynchronous form is `(&mut call).await`. Added in version
-    /// 0.7.0.
+    /// [resumed](Self::resume). The asynchronous form is `(&mut call).await`.
+    ///
+    /// Added in version 0.7.0.
     pub fn wait_mut(&mut self) -> Result<T, E> {
         loop {
             if let Some(result) = self.wait_timeout(Duration::MAX) {
