@@ -88,7 +88,8 @@ impl Limits {
     }
 
     /// Returns how long a command may run without looking at the clock, before it counts as
-    /// hanging. Lua compares two strings in one instruction, however long they are.
+    /// hanging. Lua compares two strings in one instruction, however long they are. That takes
+    /// seconds for tens of megabytes of zero bytes.
     pub(crate) fn max_blind_time(self) -> Duration {
         Duration::from_secs(10) * self.lua_memory.div_ceil(Self::FIXED.lua_memory) as u32
     }

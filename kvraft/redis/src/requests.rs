@@ -281,7 +281,8 @@ impl Connection {
 /// Returns a random place among the keys of a database.
 ///
 /// With groups, only a split database needs this. It draws a slot first. For that of another
-/// group, any key of the slot will do.
+/// group, any key of the slot will do. So among keys with the same hash tag, a server outside their
+/// group only ever returns those of the first page.
 fn random_key(store: &Store, database: u8, rng: &mut Rng) -> Option<Bytes> {
     let anywhere = Bytes::from(&rng.next_u64().to_be_bytes());
     let Some(group) = store.membership() else {

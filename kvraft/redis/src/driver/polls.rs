@@ -10,6 +10,9 @@
 //! one as a *probe*: the leader runs it as a read, and replies with an error if it would change
 //! anything. After any error, the server sends the poll again, as a write. That also covers a
 //! leader whose version has no probes.
+//!
+//! So an idle queue hardly writes to disk, but the first job after a pause takes one more round
+//! trip. A poll inside `ONCE`, or in a transaction with watched keys, is always a write.
 
 use crate::internal_names::PROBE;
 use kvraft_rsm::{Finished, NoAnswer, Outcome};

@@ -28,7 +28,9 @@ impl Waiter {
         }
     }
 
-    /// Returns to the store what a try has popped for a client that has left.
+    /// Returns to the store what a try has popped for a client that has left. Closing one side of
+    /// the connection counts as leaving. The element is lost if a join has just split its database,
+    /// or if its group is given up.
     fn put_back(&self, reply: &[u8], operations: &mut Operations) {
         // A client with `ONCE` gets the element when it repeats its command.
         if self.once.is_some() {
