@@ -85,6 +85,11 @@ fn the_page_about_scenarios_quotes_real_output() {
 }
 
 #[test]
+fn the_tour_of_raft_quotes_real_output() {
+    check("docs/internals/RAFT.md", &Catalogue::reference());
+}
+
+#[test]
 fn the_first_chapter_quotes_real_output() {
     check("docs/labs/lab0.md", &Catalogue::of_raft::<lab0::Raft>().with_program("cargo run --"));
 }

@@ -19,6 +19,7 @@ mod plain_raft;
 mod readmes;
 mod released;
 mod scale;
+mod tour;
 
 use lab::Catalogue;
 use lab::cli::{BAD_USE, Console, WELL, main_with, testing};
