@@ -1,4 +1,4 @@
-# Publishes a release for a tag such as v0.6.0. docs/operate/CONTAINERS.md names its settings.
+# Publishes a release for a tag of the form vX.Y.Z. CONTRIBUTING.md names its settings.
 name: release
 on:
   push:
