@@ -2,6 +2,9 @@
 //!
 //! A state machine can't measure processor time. So an operation costs the time from its start to
 //! its outcome, which includes the work of followers and disks.
+//!
+//! The load is the requests at the sending leader, or the writes of the busiest group. Reads at the
+//! receiver count only if the sending leader forwards them.
 
 use labrpc::Instant;
 use std::time::Duration;

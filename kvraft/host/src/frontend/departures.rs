@@ -15,6 +15,10 @@
 //! | gets a result, as for its own slow command | sends it, and goes on unless a reset comes back |
 //! | has unread input, which may hide the end | reads that input before it starts anything |
 //!
+//! The server reads ahead only up to [`MAX_AHEAD`] and the limits beside it, and the store only
+//! while its clients use less than a quarter of `--max-input`. Links between groups have their own
+//! limits. If the input ends beyond these limits, a late command can still start.
+//!
 //! A protocol applies the rule itself where it lets a client wait without an operation.
 
 use super::{Client, GatewayFrontend};

@@ -6,6 +6,8 @@
 //!
 //! Voters only warn of each other's passwords, because a rolling restart is how a password changes.
 //!
+//! A `Replica` of the library compares no passwords, because its password is only for operators.
+//!
 //! Guesses can be tested against the checksum of a password, so a server sends it only to the
 //! members that it knows. That is enough: a leader knows each server that it sends data to, and
 //! that server refuses the leader.

@@ -10,6 +10,14 @@
 //! | a follower without clients, on a fast disk | the thread would cost CPU time, and the others can commit without this server |
 //! | a large batch | [keepalives](crate::keepalive) then tell it from a disk that hangs |
 //! | a full disk | the process must know how much space is left |
+//!
+//! In these cases, a disk that hangs blocks the whole server. It also does so when:
+//!
+//! - [`MAX_UNSYNCED`] bytes wait for the next sync. This bounds the server's memory.
+//! - The server must mark its data directory with a new level. The leader then holds back that
+//!   level's first command for up to 3.5 seconds.
+//! - The server reads a snapshot from that disk, or writes another file there, such as its log
+//!   messages.
 
 use super::Running;
 use super::servers::LOG;

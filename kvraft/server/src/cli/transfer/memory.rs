@@ -2,6 +2,18 @@
 //!
 //! Redis counts unsent replies towards `maxmemory`, and evicts keys before the next command of any
 //! client. It also closes a connection whose replies exceed one of its limits for clients.
+//!
+//! The source may refuse the commands with which an import measures:
+//!
+//! - Without `INFO`, the import asks `CONFIG GET` and `MEMORY STATS`, and exits with status 3. If
+//!   neither these nor `--free-memory` give the free memory, it leaves out collections with an
+//!   element above [`MIN_REPLY`].
+//! - Without `CONFIG GET`, it retries with smaller pieces when it is disconnected. If `EVAL_RO` is
+//!   refused too, a list needs 100 times its size in free memory, because it may be compressed.
+//! - Without `MEMORY USAGE`, it measures every collection with the slower script.
+//! - Without `EVAL_RO`, it guesses the sizes of pieces, so a reply can exceed the free memory. If
+//!   the source can evict keys, the import leaves out collections that don't fit into one reply,
+//!   unless the user gives `--free-memory`.
 
 use crate::client::{Info, number};
 
