@@ -1,5 +1,6 @@
 # The Helm chart with its default values, as the script `render` prints it. It needs the namespace
 # kvraft and the Secret kvraft: see docs/operate/DEPLOY.md.
+# For the memory that a server needs, including for large commands, see docs/operate/CAPACITY.md.
 ---
 # A container reads these options when it starts, so a change restarts no pod.
 apiVersion: v1

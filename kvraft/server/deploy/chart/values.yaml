@@ -13,14 +13,14 @@ imagePullSecrets: []
 replicas: 3
 
 # Turn this on after the first start. Servers that have all lost their volumes then wait for a
-# restore, instead of founding an empty cluster.
+# restore, instead of creating an empty cluster.
 neverEmpty: false
 
 # Options of `kvraft serve`, such as `plain-clients: true` or `master-names: [jobs]`.
 # If pods have only IPv6, add `listen: "[::]:7001"` and `metrics: "[::]:9001"`.
 options:
   max-data: 512MB
-  # The Service closes no connection to a server that is cut off.
+  # A server that is cut off from the majority must disconnect its clients: the Service doesn't.
   disconnect-when-cut-off: true
   sentinel-port: 26379
   # For applications that can't send their password to Sentinels.
@@ -39,13 +39,14 @@ service:
   labels: {}
   annotations: {}
 
-# The volume of each server needs room for twice max-data, and for the Raft log.
+# The volume of each server. docs/operate/CAPACITY.md says how much space it needs.
 storage:
   size: 8Gi
   className: ""
 
-# Without requests.memory, a server requests 4 times max-data, plus 8 times log-limit, plus 128Mi.
-# That is 2594Mi with these values. Make limits.memory no lower, if you set it.
+# Without requests.memory, a server requests what the memory rule gives for max-data and log-limit.
+# If you set limits.memory, allow that much, plus room for large commands. See "Memory" and
+# "Large commands" in docs/operate/CAPACITY.md.
 resources:
   requests:
     cpu: 100m
@@ -72,7 +73,8 @@ backups:
   enabled: true
   schedule: "0 3 * * *"
   keep: 7
-  # The volume needs room for one backup more than `keep`.
+  # The volume needs room for one backup more than `keep`, and for the extra backups that are kept
+  # when a database shrinks: see docs/operate/BACKUPS.md.
   storage:
     size: 10Gi
     className: ""

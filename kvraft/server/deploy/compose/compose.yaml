@@ -21,11 +21,12 @@ x-options: &options
   KVRAFT_PASSWORD_FILE: /etc/kvraft/password
   # Applications on this file's network need no TLS.
   KVRAFT_PLAIN_CLIENTS: "true"
-  # Clients of the name `kvraft` would stay at a server that is cut off.
+  # Otherwise clients would stay connected to a server that is cut off from the majority.
   KVRAFT_DISCONNECT_WHEN_CUT_OFF: "true"
   KVRAFT_SENTINEL_PORT: 26379
   KVRAFT_SENTINEL_WITHOUT_LOGIN: ${KVRAFT_SENTINEL_WITHOUT_LOGIN:-false}
-  # Each server can need four times as much memory, plus 640 MiB.
+  # Each server needs several times as much memory, and more for large commands. See "Memory" and
+  # "Large commands" in docs/operate/CAPACITY.md.
   KVRAFT_MAX_DATA: ${KVRAFT_MAX_DATA:-1GB}
   KVRAFT_NEVER_EMPTY: ${KVRAFT_NEVER_EMPTY:-false}
 
