@@ -9,6 +9,7 @@ These pages are in the folder `docs` of this package's repository.
 
 | topic | page |
 |---|---|
+| when to choose another library | `CHOOSING.md` |
 | limits | `use/LIMITS.md` |
 | metrics and alert rules | `operate/MONITORING.md` |
 | the program `kvraft`, and choosing ports | `operate/SERVER.md` |

@@ -51,7 +51,7 @@
 //! Replicas must not read a clock. If something in your service expires, let the leader
 //! [stamp](Service::stamp) the operations, and compare times of the [`ClusterClock`]. The example
 //! `lock` shows a lock with leases, and tests it with clocks that run at different speeds
-//! (`cargo run -p kvraft --example lock`). The guide `docs/embed/SERVICE.md` runs that lock as
+//! (`cargo run -p kvraft --example lock`). The module `kvraft_server::guide` runs that lock as
 //! three real servers.
 //!
 //! # Guarantees
