@@ -100,7 +100,7 @@ fn package_folder(package: &str) -> Option<&'static str> {
 pub fn select(bugs: Vec<Bug>, patterns: &[String]) -> Result<Vec<Bug>, String> {
     let mut chosen = vec![patterns.is_empty(); bugs.len()];
     for pattern in patterns {
-        let is_exact = |bug: &Bug| bug.id == *pattern || bug.package == *pattern;
+        let is_exact = |bug: &Bug| [&bug.id, &bug.package, &bug.name()].contains(&pattern);
         let any_exact = bugs.iter().any(is_exact);
         let matches = |bug: &Bug| if any_exact { is_exact(bug) } else { bug.id.contains(pattern) };
         if !bugs.iter().any(matches) {
@@ -295,6 +295,7 @@ mod tests {
             |pattern| chosen(pattern).unwrap().into_iter().map(|bug| bug.id).collect::<Vec<_>>();
         assert!(ids("raft").len() > 40);
         assert_eq!(ids("stale_vote"), ["stale_vote"], "an exact name stands for one bug");
+        assert_eq!(ids("raft/stale_vote"), ["stale_vote"]);
         assert_eq!(ids("stale_vot"), ["stale_vote", "stale_vote_kept"]);
         assert!(chosen("figure_9").unwrap_err().contains("figure_8"));
     }
