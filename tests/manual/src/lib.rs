@@ -46,7 +46,8 @@ fn is_mistake(line: &CommandLine, error: &clap::Error) -> bool {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => false,
         // A sentence may name only a command or an option, as in `kvraft status --wait`.
-        ErrorKind::MissingRequiredArgument => !line.is_in_sentence,
+        ErrorKind::MissingRequiredArgument
+        | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => !line.is_in_sentence,
         ErrorKind::InvalidValue if has_no_value => !line.is_in_sentence,
         _ => true,
     }

@@ -18,7 +18,8 @@ pub(crate) fn find(page: &str, markdown: &str) -> Vec<CommandLine> {
         let lines = if is_in_sentence { code_spans(part) } else { typed_lines(part) };
         for command in lines.iter().flat_map(|line| commands(line)) {
             let is_run_by_cargo = command.len() > 1 && command[..2] == ["cargo", "run"];
-            let words = if is_run_by_cargo { without_cargo(page, &command[2..]) } else { command };
+            let words =
+                if is_run_by_cargo { without_cargo(page, part, &command[2..]) } else { command };
             let words = words.iter().map(|word| filled_in(word).to_string()).collect();
             found.push(CommandLine { page: page.into(), words, is_in_sentence, is_run_by_cargo });
         }
@@ -61,22 +62,35 @@ fn commands(line: &str) -> Vec<Vec<String>> {
     commands
 }
 
-/// Skips keywords, assignments, and programs that start `kvraft` elsewhere or as another user.
+/// Skips keywords, assignments, and programs that start another program.
 fn position_of_program(command: &[String]) -> Option<usize> {
-    let keywords = ["do", "if", "then", "until", "while", "!"];
-    let first = command.iter().position(|it| !it.contains('=') && !keywords.contains(&&**it))?;
-    let is_wrapper = match command[first].as_str() {
-        "sudo" | "ssh" => true,
-        "docker" | "kubectl" => command.iter().any(|word| word == "exec"),
-        _ => false,
-    };
-    if is_wrapper { command.iter().rposition(|word| word == "kvraft") } else { Some(first) }
+    let mut position = 0;
+    loop {
+        position += match command.get(position)?.as_str() {
+            "do" | "if" | "then" | "until" | "while" | "!" | "sudo" => 1,
+            "ssh" | "-u" => 2,
+            assignment if assignment.contains('=') => 1,
+            "docker" | "kubectl" if command.iter().any(|word| word == "exec") => {
+                return command.iter().rposition(|word| word == "kvraft");
+            }
+            _ => return Some(position),
+        };
+    }
+}
+
+/// Returns the program that a plain `cargo run` starts, in this part of a page.
+fn default_program(page: &str, part: &str) -> &'static str {
+    match page {
+        _ if part.contains("cd tests/workload/examples/tikv") => "tikv",
+        "tests/benches/simulators/README.md" => "simulators",
+        "docs/learn/PROTOCOLS.md" => "token_ring",
+        _ => "lab",
+    }
 }
 
 /// Turns the arguments of `cargo run` into the command line that cargo starts.
-fn without_cargo(page: &str, mut arguments: &[String]) -> Vec<String> {
-    let mut package =
-        if page.starts_with("tests/benches/simulators/") { "simulators" } else { "lab" };
+fn without_cargo(page: &str, part: &str, mut arguments: &[String]) -> Vec<String> {
+    let mut package = default_program(page, part);
     let mut target = None;
     while let [option, rest @ ..] = arguments
         && option.starts_with('-')

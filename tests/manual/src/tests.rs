@@ -99,12 +99,16 @@ kvraft prints this
 cat file | A=1 target/dist/kvraft restore - \\
     'new data' > log
 for pod in a b; do kubectl exec $pod -- kvraft status ADDRESS; done
-helm install kvraft chart
+ssh db1 sudo -u kvraft kvraft balance
+sudo install -o kvraft password
 ```";
     let lines = lines::find("README.md", page);
     let ours = lines.iter().filter(|line| line.words[0] == "kvraft");
     let found: Vec<_> = ours.map(|line| line.words[1..].join(",")).collect();
-    assert_eq!(found, ["lead,2", "--groups,2", "restore,-,new data", "status,127.0.0.1:7001"]);
+    assert_eq!(
+        found,
+        ["lead,2", "--groups,2", "restore,-,new data", "status,127.0.0.1:7001", "balance"]
+    );
 }
 
 #[test]
