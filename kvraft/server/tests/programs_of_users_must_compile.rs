@@ -3,6 +3,9 @@
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
+#[path = "../../../tests/released/programs/calls.rs"]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+mod calls;
 #[path = "../../../tests/released/programs/clients.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod clients;
@@ -29,7 +32,7 @@ use std::env;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use support::ports::free_port;
 use support::servers::{connect, stop};
 use support::{Promise, deadline};
@@ -121,23 +124,47 @@ fn the_store_in_a_program() {
     deadline::run(move || queue_embedded::a_key_of_the_store_expires(folder.path(), &address));
 }
 
-#[test]
-fn a_clerk_of_the_store() {
-    let _promise = Promise("a `Clerk` keeps its replies and its kinds of errors");
-    let folder = tempfile::tempdir().unwrap();
+/// Starts a store with one server. Also returns its address.
+fn start_store(folder: &Path) -> (Child, String) {
     let port = free_port();
     let address = format!("127.0.0.1:{port}");
     let server = Command::new(env!("CARGO_BIN_EXE_kvraft"))
         .args(["serve", "--stop-with-input", "--log-limit=65536", "--id=1", "--peers", &address])
         .arg("--data")
-        .arg(folder.path())
+        .arg(folder)
         .env_remove("KVRAFT_PASSWORD")
         .env("RUST_LOG", "error")
         .stdin(Stdio::piped())
         .spawn()
         .unwrap();
     connect(port);
+    (server, address)
+}
+
+#[test]
+fn a_clerk_of_the_store() {
+    let _promise = Promise("a `Clerk` keeps its replies and its kinds of errors");
+    let folder = tempfile::tempdir().unwrap();
+    let (server, address) = start_store(folder.path());
     deadline::run(move || clients::a_clerk_calls_the_store(&address).unwrap());
+    stop(server);
+}
+
+#[test]
+#[cfg(unix)]
+fn calls_to_a_frozen_server() {
+    let _promise = Promise("a call can be resumed after a timeout or a cancellation");
+    let folder = tempfile::tempdir().unwrap();
+    let (server, address) = start_store(folder.path());
+    let id = server.id();
+    let signal = move |name: &str| {
+        let output =
+            deadline::output(Command::new("sh").args(["-c", &format!("kill -{name} {id}")]));
+        assert!(output.status.success(), "{output:?}");
+    };
+    deadline::run(move || {
+        calls::resumed_writes_happen_once(&address, || signal("STOP"), || signal("CONT")).unwrap();
+    });
     stop(server);
 }
 

@@ -4,9 +4,10 @@ use support::commands;
 
 #[test]
 fn released_command_lines() {
-    commands::check(
-        env!("CARGO_BIN_EXE_exhaustive"),
-        env!("CARGO_TARGET_TMPDIR"),
+    for commands in [
         include_str!("../../released/commands/exhaustive.txt"),
-    );
+        include_str!("../../released/commands/exhaustive-0.7.0.txt"),
+    ] {
+        commands::check(env!("CARGO_BIN_EXE_exhaustive"), env!("CARGO_TARGET_TMPDIR"), commands);
+    }
 }

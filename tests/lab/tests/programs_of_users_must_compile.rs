@@ -12,7 +12,9 @@ macro_rules! programs {
     };
 }
 programs! {
+    "../../released/programs/freedoms.rs" freedoms
     "../../released/programs/groups.rs" groups
+    "../../released/programs/heartbeats.rs" heartbeats
     "../../released/programs/histories.rs" histories
     "../../released/programs/lab_clusters.rs" lab_clusters
     "../../released/programs/protocol.rs" protocol
@@ -48,6 +50,20 @@ fn the_faults_of_saved_cases_happen() {
     let output = test.args(["--exact", "simulations_of_protocols", "--nocapture"]).output();
     let text = String::from_utf8(output.unwrap().stdout).unwrap();
     assert!(text.contains("had 1 of 1 deviation") && text.contains("had 8 of 8 "), "{text}");
+}
+
+#[test]
+fn simulations_with_all_faults() {
+    let _promise = Promise("protocols of 0.7.0 compile, and their saved cases replay exactly");
+    heartbeats::random_faults_are_survived();
+    heartbeats::saved_cases_are_replayed_exactly();
+    heartbeats::a_message_keeps_its_bytes();
+}
+
+#[test]
+fn rafts_with_freedoms() {
+    let _promise = Promise("a Raft can declare how it differs from lab 2");
+    freedoms::a_script_sees_the_freedoms();
 }
 
 #[test]

@@ -8,6 +8,8 @@ mod collections;
 mod databases;
 #[cfg(feature = "types")]
 mod eviction;
+#[cfg(feature = "types")]
+mod store;
 
 use crate::answers;
 use crate::machine::{
@@ -46,6 +48,10 @@ const EVICTION_SAMPLE: Range<u16> = 21_460..21_463;
 
 /// The ports of a released cluster whose founder is gone, and one more.
 const CONTACTS_SAMPLE: Range<u16> = 21_463..21_467;
+
+/// The port of a server of 0.7.0, its Sentinel port, and one more.
+#[cfg(feature = "types")]
+const STORE_SAMPLE: Range<u16> = 21_470..21_473;
 
 /// Unpacks stored data in a new folder.
 fn unpack(name: &str) -> TempDir {
@@ -311,6 +317,8 @@ fn command_lines_in_scripts() {
         include_str!("../../../../tests/released/commands/kvraft-0.5.0.txt"),
         #[cfg(feature = "types")]
         include_str!("../../../../tests/released/commands/kvraft-0.6.0.txt"),
+        #[cfg(feature = "types")]
+        include_str!("../../../../tests/released/commands/kvraft-0.7.0.txt"),
     ] {
         commands::check(env!("CARGO_BIN_EXE_kvraft"), env!("CARGO_TARGET_TMPDIR"), commands);
     }

@@ -1,0 +1,11 @@
+//! Programs that users of released versions have written for `workload`. If one doesn't compile
+//! or fails, repair the library, not the program: `tests/released/README.md`.
+
+#[path = "../../released/programs/register.rs"]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+mod register;
+
+#[test]
+fn services_under_a_workload() {
+    register::a_lost_write_is_found();
+}
