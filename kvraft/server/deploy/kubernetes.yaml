@@ -1,5 +1,6 @@
 # The Helm chart with its default values, as the script `render` prints it. It needs the namespace
 # kvraft and the Secret kvraft: see docs/operate/DEPLOY.md.
+# For the memory that a server needs, including for large commands, see docs/operate/CAPACITY.md.
 ---
 # A container reads these options when it starts, so a change restarts no pod.
 apiVersion: v1
@@ -138,7 +139,7 @@ spec:
                     app.kubernetes.io/component: server
       containers:
         - name: kvraft
-          image: "kvraft:0.6.0"
+          image: "kvraft:0.7.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -255,7 +256,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backups
-          image: "kvraft:0.6.0"
+          image: "kvraft:0.7.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -324,7 +325,7 @@ spec:
                       app.kubernetes.io/component: backups
           containers:
             - name: backup
-              image: "kvraft:0.6.0"
+              image: "kvraft:0.7.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
