@@ -335,7 +335,8 @@ fn check_answered(states: &[State]) -> Result<(), &'static str> {
         Err("no server has shown its state, but one seems to run: see the reason at its address")
     } else {
         Err("no server has shown its state. Start a cluster with 'kvraft', or name its \
-             servers, as in 'kvraft status 127.0.0.1:8001'")
+             servers, as in 'kvraft status 127.0.0.1:8001'. A new or restored cluster refuses \
+             connections until all its servers run")
     }
 }
 

@@ -27,7 +27,8 @@ impl State {
             self.is_part_of(before) || self.is_part_of(after),
             PROPERTY,
             "it would mix its old and its new log: its snapshot would end at {}, and its log at \
-             {last}. `boot` must drop entries that contradict the snapshot",
+             {last}. `boot` must drop entries that contradict the snapshot. If it does, check the \
+             order of your writes: after each, `boot` must still be able to see the conflict",
             self.snapshot
         );
         // If the server lacked the last entry of a new snapshot, then a majority without it has
