@@ -257,10 +257,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.requests.set_proposal(Proposal { kept, stage: Stage::Pieces(cutter), refusal });
     }
 
-    /// Returns whether this leader and a majority have room for further pieces. A follower that
+    /// Returns whether this leader and a majority have room for further pieces. A server that
     /// doesn't store them has none, whatever it says. Otherwise:
     ///
-    /// 1. The disk of follower A is nearly full. That of B has room, but hangs.
+    /// 1. The disk of follower A is nearly full. Another disk, perhaps the leader's, hangs.
     /// 2. The pieces are committed with A, until they have taken its whole reserve.
     /// 3. No later entry can be committed, not even a deletion.
     fn has_room_for(&self, cx: &Cx<'_, S, R>, cutter: &Cutter) -> bool {
@@ -268,11 +268,14 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if is_too_long || !cx.disk.has_room() {
             return false;
         }
+        let is_recent = |stored| cutter.bytes_after(stored) < 2 * self.window();
+        let durable = cx.disk.durable_end().map(|end| Index::new(end.saturating_sub(1)));
+        let has_own_room = durable.is_none_or(is_recent);
         let keeps_up = |follower| {
             let matched = self.raft.view().and_then(|raft| raft.match_index(follower));
-            matched.is_none_or(|index| cutter.bytes_after(index) < 2 * self.window())
+            matched.is_none_or(is_recent)
         };
-        !self.config.shares_room || self.room.majority_can_store(cx.now, &*cx.disk, keeps_up)
+        !self.config.shares_room || self.room.majority_can_store(cx.now, has_own_room, keeps_up)
     }
 
     /// Gives up a long operation for lack of room. Its last piece is in no log, so it has no effect.

@@ -87,14 +87,14 @@ impl Room {
 
     /// Returns whether a majority of the servers has room.
     pub fn majority_has_room(&self, now: Instant, disk: &dyn Persister) -> bool {
-        self.majority_can_store(now, disk, |_| true)
+        self.majority_can_store(now, disk.has_room(), |_| true)
     }
 
     /// Returns whether a majority has room, if only the others that keep up count.
     pub fn majority_can_store(
         &self,
         now: Instant,
-        disk: &dyn Persister,
+        has_own_room: bool,
         keeps_up: impl Fn(NodeId) -> bool,
     ) -> bool {
         let is_full = |server: &&NodeId| {
@@ -102,7 +102,7 @@ impl Room {
                 || !is_recent(self.heard.get(server), now)
                 || !keeps_up(**server)
         };
-        let full = self.others.iter().filter(is_full).count() + usize::from(!disk.has_room());
+        let full = self.others.iter().filter(is_full).count() + usize::from(!has_own_room);
         2 * full <= self.others.len()
     }
 

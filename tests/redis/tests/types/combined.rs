@@ -400,3 +400,8 @@ fn a_long_sync_disconnects_no_subscriber() {
 fn a_refused_transaction_publishes_nothing() {
     passes(include_str!("refused-with-a-message.json"));
 }
+
+#[test]
+fn the_room_on_a_hanging_disk_of_the_leader_does_not_count() {
+    passes(include_str!("leader-hangs-beside-a-full-disk.json"));
+}
