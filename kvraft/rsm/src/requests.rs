@@ -213,9 +213,9 @@ impl<S: Service> Requests<S> {
         if !kept.is_old(now) {
             return;
         }
-        // The reply to a read can wait behind long replies, and its gateway repeats it meanwhile.
-        // The slower the read, the longer it pays to expect a copy.
-        let transit = if refusal.is_none() { 2 * now.since(kept.since) } else { Duration::ZERO };
+        // The answer can wait behind long replies, and the gateway repeats its request meanwhile.
+        // The slower the request, the longer it pays to expect a copy.
+        let transit = 2 * now.since(kept.since);
         self.answered.insert(kept.id(), (now + transit, refusal.cloned()));
     }
 

@@ -405,3 +405,8 @@ fn a_refused_transaction_publishes_nothing() {
 fn the_room_on_a_hanging_disk_of_the_leader_does_not_count() {
     passes(include_str!("leader-hangs-beside-a-full-disk.json"));
 }
+
+#[test]
+fn a_script_whose_refusal_waits_behind_a_long_reply_runs_once() {
+    passes(include_str!("refusal-behind-a-long-reply.json"));
+}
