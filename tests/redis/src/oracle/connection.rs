@@ -268,8 +268,11 @@ impl<'a> Reader<'a, '_> {
 
     fn command(&mut self, request: &Request, mut step: Step) -> Checked {
         if step.spec.name.starts_with('$') && is(&step.words[0], "EVALSHA") {
-            let mut earlier =
-                self.conversation.requests[..self.place.1].iter().flat_map(|it| &it.words);
+            // `ONCE` refuses an invalid session before it looks at its command.
+            let was_parsed =
+                |it: &&Request| !it.reply().is_some_and(|it| it.is_error("ERR unknown session"));
+            let parsed = self.conversation.requests[..self.place.1].iter().filter(was_parsed);
+            let mut earlier = parsed.flat_map(|it| &it.words);
             step.is_optional =
                 !earlier.any(|it| Some(it) == lua::expand(step.spec.name.as_bytes()).as_ref());
         }

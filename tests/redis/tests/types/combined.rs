@@ -410,3 +410,10 @@ fn the_room_on_a_hanging_disk_of_the_leader_does_not_count() {
 fn a_script_whose_refusal_waits_behind_a_long_reply_runs_once() {
     passes(include_str!("refusal-behind-a-long-reply.json"));
 }
+
+#[test]
+fn a_script_with_an_invalid_session_is_not_remembered() {
+    shrunk(&[], json!({}))
+        .at(0, 0, "ONCE none 1 EVAL $append 1 {a}0 a|EVALSHA #append 1 {a}0 b")
+        .passes(&["ERR unknown session", "NOSCRIPT"]);
+}
