@@ -31,7 +31,7 @@ fn code_spans(prose: &str) -> Vec<String> {
     prose.split('`').skip(1).step_by(2).map(|span| span.replace(['\r', '\n'], " ")).collect()
 }
 
-/// Returns the input in a block for the shell. If the block has prompts, its other lines are output.
+/// Returns the input in a shell block. If the block has prompts, its other lines are output.
 fn typed_lines(block: &str) -> Vec<String> {
     let block = block.replace('\r', "").replace("\\\n", " ");
     let mut lines = block.lines().map(str::trim);
