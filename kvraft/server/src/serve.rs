@@ -438,12 +438,22 @@ fn position(id: &str, peers: &[String]) -> Result<u16, String> {
         let (short, long) = if id.len() < host.len() { (id, host) } else { (host, id) };
         long.strip_prefix(&short).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    let found = id.parse().map_or_else(
-        |_| peers.iter().position(is_host).filter(|at| !peers[at + 1..].iter().any(is_host)),
-        |number: usize| number.checked_sub(1).filter(|at| *at < peers.len()),
-    );
-    found.map(|at| at as u16).ok_or_else(|| {
-        let count = peers.len();
-        format!("--id: '{id}' is neither a number from 1 to {count} nor the host of one server in --peers")
-    })
+    let count = peers.len();
+    let is_named = |at: &usize| match id.parse::<usize>() {
+        Ok(number) => number == at + 1,
+        Err(_) => is_host(&peers[*at]),
+    };
+    let found: Vec<usize> = (0..count).filter(is_named).collect();
+    match found[..] {
+        [at] => Ok(at as u16),
+        [] => Err(format!(
+            "--id: '{id}' is neither a number from 1 to {count} nor the host of one server in \
+             --peers"
+        )),
+        _ => Err(format!(
+            "--id: '{id}' is the host of {} servers. List each host only once, or give this \
+             server's number in --peers",
+            found.len()
+        )),
+    }
 }

@@ -195,6 +195,8 @@ fn options_that_could_mix_up_servers_are_refused() {
     let start = format!("start --data {folder} --peers {peers}");
     fails(&format!("{start} --id 1 --spare-peers a:1,b:1,c:1"), "spare servers must be fewer");
     fails(&format!("{start} --id db9"), "in --peers or --spare-peers");
+    let twice = format!("start --data {folder} --id a --peers a:1,b:1 --spare-peers a:1");
+    fails(&twice, "'a' is the host of 2 servers");
     fails(&format!("{start} --id 1 --users-file users"), "the password of an admin");
     found(&machine).into_iter().for_each(stop);
     fails(&format!("{start} --id 2"), &format!("belongs to the server at {}", machine.address(1)));
