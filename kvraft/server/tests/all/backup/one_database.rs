@@ -14,6 +14,8 @@ fn back_up(machine: &Machine) -> String {
 fn one_database_comes_back_and_the_others_keep_their_writes() {
     let (machine, _, server) = start_new(&[]);
     let mut client = machine.client(1);
+    fails(&format!("{} 1", back_up(&machine)), "no keys in any database");
+    fs::remove_file(machine.path("file")).unwrap();
     client.expect(&[
         ("SET other old", "OK"),
         ("SELECT 1", "OK"),

@@ -61,6 +61,9 @@ pub fn extract(file: &Path, database: u8) -> Result<Vec<Share>, String> {
         }
         numbers.extend(filled);
     }
+    if numbers.is_empty() {
+        return Err("it has no keys in any database".into());
+    }
     if shares.is_empty() {
         let numbers = Vec::from_iter(numbers);
         return Err(format!("it has no keys in database {database}. Those with keys: {numbers:?}"));
