@@ -61,7 +61,11 @@ pub fn list(
     }
     let go_tests: usize = cases.iter().map(|case| case.scenario.go.len()).sum();
     let scenarios = count(cases.len(), "scenario");
-    writeln!(console.out, "{scenarios}, in place of {}", count(go_tests, "Go test"))?;
+    if go_tests == 0 {
+        writeln!(console.out, "{scenarios}")?;
+    } else {
+        writeln!(console.out, "{scenarios}, in place of {}", count(go_tests, "Go test"))?;
+    }
     Ok(WELL)
 }
 

@@ -406,6 +406,7 @@ fn the_list_is_complete() {
     let expected = format!("{} scenarios, in place of ", catalogue.cases().len());
     assert!(last.starts_with(&expected), "{last}");
     assert!(out.lines().all(|line| line.len() <= 100));
+    assert!(succeed(&["list", "2x"]).ends_with(" scenarios\n"), "this part has no Go tests");
 
     let list: Vec<Value> = serde_json::from_str(&succeed(&["list", "2a", "--json"])).unwrap();
     assert_eq!(list.len(), 3);
