@@ -253,7 +253,8 @@ fn explain(test: &Test, machine: &str, seed: u64, plan: Plan, failure: &Failure)
         );
     };
     let name = machine.replace(|it: char| !it.is_alphanumeric(), "_");
-    let path = std::env::temp_dir().join(format!("{name}-{seed}.html"));
+    // Several tests of one machine can fail with the same seed.
+    let path = std::env::temp_dir().join(format!("{name}-{seed}-{:x}.html", world.fingerprint()));
     let page = match viewer::write_html(&world, &path) {
         Ok(()) => format!("open {} in a browser", path.display()),
         Err(error) => format!("can't write {}: {error}", path.display()),

@@ -89,6 +89,15 @@ fn a_deadline_after_the_faults_comes_too() {
 }
 
 #[test]
+fn two_failures_of_one_machine_get_their_own_pages() {
+    let pages = [5, 20].map(|limit| {
+        let why = failure(&correct().invariant("small", move |it| it.count < limit));
+        why.lines().find(|line| line.starts_with("open ")).expect(&why).to_string()
+    });
+    assert_ne!(pages[0], pages[1]);
+}
+
+#[test]
 fn mistakes_are_named() {
     let with = |op: Op| correct().clients(1, move |_, _| op.clone());
     for (test, cause) in [
