@@ -47,8 +47,15 @@ fn commands(line: &str) -> Vec<Vec<String>> {
     let words: Vec<String> = shlex::Shlex::new(&line.replace("; ", " ; ")).collect();
     let is_operator =
         |word: &String| word.starts_with(['|', '&', ';', '<', '>', '…']) || word.starts_with("2>");
-    let mut commands = Vec::new();
+    let mut found = Vec::new();
     for command in words.split(is_operator) {
+        if let [.., shell, option, script] = command
+            && shell == "sh"
+            && option == "-c"
+        {
+            found.extend(commands(script));
+            continue;
+        }
         let Some(start) = position_of_program(command) else { continue };
         let mut command = command[start..].to_vec();
         if command[0].contains("target/") || command[0].contains("/bin/") {
@@ -56,10 +63,10 @@ fn commands(line: &str) -> Vec<Vec<String>> {
         }
         // `lab = { git = "URL" }` is a line of a manifest.
         if command.get(1).is_none_or(|word| word != "=") {
-            commands.push(command);
+            found.push(command);
         }
     }
-    commands
+    found
 }
 
 /// Skips keywords, assignments, and programs that start another program.
@@ -118,7 +125,7 @@ fn without_cargo(page: &str, part: &str, mut arguments: &[String]) -> Vec<String
 /// Returns a sample value for a placeholder or a variable whose value a parser would check.
 fn filled_in(word: &str) -> &str {
     match word {
-        "ADDRESS" | "ADDRESSES" => "127.0.0.1:7001",
+        "ADDRESS" | "ADDRESSES" | "$KVRAFT_PEERS" => "127.0.0.1:7001",
         "N" => "1",
         other => other,
     }

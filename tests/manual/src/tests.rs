@@ -100,6 +100,7 @@ cat file | A=1 target/dist/kvraft restore - \\
     'new data' > log
 for pod in a b; do kubectl exec $pod -- kvraft status ADDRESS; done
 ssh db1 sudo -u kvraft kvraft balance
+kubectl exec a -- sh -c 'kvraft check'
 sudo install -o kvraft password
 ```";
     let lines = lines::find("README.md", page);
@@ -107,7 +108,7 @@ sudo install -o kvraft password
     let found: Vec<_> = ours.map(|line| line.words[1..].join(",")).collect();
     assert_eq!(
         found,
-        ["lead,2", "--groups,2", "restore,-,new data", "status,127.0.0.1:7001", "balance"]
+        ["lead,2", "--groups,2", "restore,-,new data", "status,127.0.0.1:7001", "balance", "check"]
     );
 }
 
