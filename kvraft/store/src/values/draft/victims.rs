@@ -45,7 +45,8 @@ impl<'a> Draft<'a> {
         self.written(first_effect).into_iter().filter_map(|key| size(&**key)).sum()
     }
 
-    /// Estimates the size after evicting all keys that the policy allows, except this one.
+    /// Estimates the size after evicting all keys that the policy allows, except this one. With
+    /// `volatile-lru`, it ignores the TTLs that this draft has set or removed.
     pub fn size_after_evictions(&self, policy: Policy, spared: &[u8]) -> usize {
         let deadlines = &self.base.deadlines;
         let evictable = match policy {
