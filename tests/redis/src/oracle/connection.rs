@@ -268,9 +268,14 @@ impl<'a> Reader<'a, '_> {
 
     fn command(&mut self, request: &Request, mut step: Step) -> Checked {
         if step.spec.name.starts_with('$') && is(&step.words[0], "EVALSHA") {
-            // `ONCE` refuses an invalid session before it looks at its command.
-            let was_parsed =
-                |it: &&Request| !it.reply().is_some_and(|it| it.is_error("ERR unknown session"));
+            // `ONCE` gives these errors before it looks at its command.
+            let errors = [
+                "ERR ONCE is not possible in a transaction",
+                "ERR unknown session",
+                "ERR invalid command number",
+            ];
+            let is_early_error = |reply: &Reply| errors.iter().any(|error| reply.is_error(error));
+            let was_parsed = |it: &&Request| !it.reply().is_some_and(is_early_error);
             let parsed = self.conversation.requests[..self.place.1].iter().filter(was_parsed);
             let mut earlier = parsed.flat_map(|it| &it.words);
             step.is_optional =
