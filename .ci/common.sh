@@ -69,6 +69,32 @@ from_apt() {
     } >/dev/null 2>&1 || echo "apt-get could not install $2"
 }
 
+install_for_servers() {
+    from_apt redis-cli redis-tools
+    from_apt openssl openssl
+    from_apt mkfs.ext4 e2fsprogs
+    if command -v apt-get >/dev/null && ! command -v redis-server >/dev/null; then
+        mkdir -p "$out/redis"
+        (
+            update_apt
+            # Unpacked instead of installed, because Debian starts the service.
+            cd "$out/redis" && apt-get download redis-server redis-tools
+            for package in *.deb; do dpkg -x "$package" .; done
+        ) >/dev/null 2>&1 || true
+        # It needs the libraries that come with redis-tools, and only root can install these.
+        if "$out/redis/usr/bin/redis-server" --version >/dev/null 2>&1; then
+            PATH="$PATH:$out/redis/usr/bin"
+        fi
+    fi
+    redis-server --version || skip "the tests with a real Redis, since it could not be installed"
+}
+
+install_new_redis() {
+    if from_conda redis-server redis-server 8.8; then
+        export NEW_REDIS_SERVER="$out/conda/redis-server-8.8/bin/redis-server"
+    fi
+}
+
 install_browser() { [ -n "${LAB_CHROMIUM:-}" ] || from_apt chromium chromium; }
 
 # Runs these checks of cargo-deny.
@@ -90,6 +116,6 @@ find_browser() {
 }
 
 # The benchmarks have no tests. Their libraries turn on a feature with which cargo would compile
-# the default packages a second time.
+# the default packages a second time. `.ci/run simulator` tests the designs, in release.
 # shellcheck disable=SC2034 # The scripts that read this file use it.
-workspace=(--workspace --exclude benches)
+workspace=(--workspace --exclude benches --exclude designs)

@@ -3,16 +3,19 @@
 use redis::{Case, Kind, campaign, count_puts, draw, run, shrink};
 use std::ops::ControlFlow;
 use std::time::Duration;
+use support::long;
 
 /// Planted bugs name this test.
 #[test]
 fn random_cases_pass_and_reach_every_answer() {
-    let summary = campaign(0..800, false, 1, |seed, outcome| match &outcome.failure {
+    let summary = campaign(0..long::cases(800), false, 1, |seed, outcome| match &outcome.failure {
         Some(failure) => panic!("cargo run --release -p redis -- --seed {seed}\n{failure}"),
         None => ControlFlow::Continue(()),
     });
-    assert_eq!(summary.missing_events(), [""; 0]);
-    assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
+    assert!(summary.undecided.len() <= long::cases(4), "not decided: {:?}", summary.undecided);
+    if long::is_on() {
+        assert_eq!(summary.missing_events(), [""; 0]);
+    }
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! Databases with limits of their own.
 
-use crate::{CaseBuilder, case};
-use redis::{Kind, campaign};
+use crate::{CaseBuilder, case, check_random_cases};
+use redis::Kind;
 use serde_json::json;
-use std::ops::ControlFlow;
 
 const FILL: &str = "SET a v^1000|SET b v^1000|SET c v^1000";
 
@@ -19,12 +18,7 @@ fn with_limits(bytes: [Option<usize>; 3], evicts: &str, faults: &[&str]) -> Case
 
 #[test]
 fn random_cases_pass_and_reach_every_event() {
-    let summary = campaign(0..60, Kind::Eviction, 1, |seed, outcome| match &outcome.failure {
-        Some(it) => panic!("cargo run --release -p redis -- --eviction --seed {seed}\n{it}"),
-        None => ControlFlow::Continue(()),
-    });
-    assert_eq!(summary.missing_events(), [""; 0]);
-    assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
+    check_random_cases(Kind::Eviction, 60);
 }
 
 #[test]

@@ -17,18 +17,29 @@ mod wakeups;
 mod watching;
 mod workers;
 
-use redis::{Case, campaign, run_with_log};
+use redis::{Case, Kind, Summary, campaign, run_with_log};
 use serde_json::{Value, json};
 use std::ops::ControlFlow;
+use support::long;
 
 #[test]
 fn random_cases_pass_and_reach_every_event() {
-    let summary = campaign(0..500, true, 1, |seed, outcome| match &outcome.failure {
-        Some(failure) => panic!("cargo run --release -p redis -- --types --seed {seed}\n{failure}"),
-        None => ControlFlow::Continue(()),
-    });
-    assert_eq!(summary.missing_events(), [""; 0]);
-    assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
+    check_random_cases(Kind::Types, 500);
+}
+
+/// Runs this many cases with the long tests. Otherwise it runs a tenth, which misses rare events.
+fn check_random_cases(kind: Kind, count: u64) -> Summary {
+    let option = format!("--{kind:?}").to_lowercase();
+    let summary =
+        campaign(0..long::cases(count), kind, 1, |seed, outcome| match &outcome.failure {
+            Some(it) => panic!("cargo run --release -p redis -- {option} --seed {seed}\n{it}"),
+            None => ControlFlow::Continue(()),
+        });
+    assert!(summary.undecided.len() <= long::cases(4), "not decided: {:?}", summary.undecided);
+    if long::is_on() {
+        assert_eq!(summary.missing_events(), [""; 0]);
+    }
+    summary
 }
 
 /// A case with three servers, of which the first one leads.

@@ -1,10 +1,9 @@
 //! Whole databases in a store with groups. Servers 0 to 2 have the even databases, and servers 3 to
 //! 5 the odd ones.
 
-use crate::{CaseBuilder, case};
-use redis::{Case, Kind, campaign, run};
+use crate::{CaseBuilder, case, check_random_cases};
+use redis::{Case, Kind, run};
 use serde_json::{Value, json};
-use std::ops::ControlFlow;
 
 const POPPED: &str = r#"-> ["{a}q", "a"]"#;
 
@@ -19,12 +18,7 @@ fn moving(faults: &[&str]) -> CaseBuilder {
 
 #[test]
 fn random_cases_pass_and_reach_every_event() {
-    let summary = campaign(0..100, Kind::Moves, 1, |seed, outcome| match &outcome.failure {
-        Some(failure) => panic!("cargo run --release -p redis -- --moves --seed {seed}\n{failure}"),
-        None => ControlFlow::Continue(()),
-    });
-    assert_eq!(summary.missing_events(), [""; 0]);
-    assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
+    check_random_cases(Kind::Moves, 100);
 }
 
 #[test]
