@@ -2,9 +2,9 @@
 //!
 //! Each cluster has an *authority* of its own, which signs a certificate for each server. Every
 //! certificate has two names: its server's ([`server_name`]), and one that is the same in all
-//! certificates ([`ANY_SERVER`]). The common name proves to servers and clients that they speak
+//! certificates ([`ANY_SERVER`]). The shared name proves to servers and clients that they speak
 //! with some server of the cluster. A server's own name only catches mixed-up files, because a
-//! sender that reports a change of the membership needs only the common name.
+//! sender that reports a change of the membership needs only the shared name.
 
 #![expect(clippy::disallowed_types, reason = "real time says when to read the files again")]
 

@@ -408,7 +408,7 @@ fn a_script_whose_refusal_waits_behind_a_long_reply_runs_once() {
 }
 
 #[test]
-fn a_script_that_once_refuses_is_not_remembered() {
+fn the_script_of_a_refused_once_command_is_not_remembered() {
     shrunk(&[], json!({}))
         .at(0, 0, "ONCE none 1 EVAL $append 1 {a}0 a|EVALSHA #append 1 {a}0 b")
         .passes(&["ERR unknown session", "NOSCRIPT"]);

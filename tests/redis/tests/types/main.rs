@@ -27,7 +27,7 @@ fn random_cases_pass_and_reach_every_event() {
     check_random_cases(Kind::Types, 500);
 }
 
-/// Runs this many cases with the long tests. Otherwise it runs a tenth, which misses rare events.
+/// Runs `count` cases if long tests are on. Otherwise it runs a tenth, which misses rare events.
 fn check_random_cases(kind: Kind, count: u64) -> Summary {
     let option = format!("--{kind:?}").to_lowercase();
     let summary =
