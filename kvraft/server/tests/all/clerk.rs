@@ -1,6 +1,6 @@
 //! `replicated::Clerk` with real servers.
 
-use crate::machine::{Client, KillOnDrop, Machine, succeeds, wait_for};
+use crate::machine::{Client, DEFAULT_LOG_LIMIT, KillOnDrop, Machine, succeeds, wait_for};
 use kvraft_resp::ErrorReply;
 use replicated::Clerk;
 use replicated::client::internal::{Effect, request_of};
@@ -48,7 +48,8 @@ fn appends_take_effect_once_although_their_server_is_killed() {
 fn users_send_any_single_command() {
     let machine = Machine::new();
     std::fs::write(machine.path("users"), USERS).unwrap();
-    let _server = KillOnDrop(machine.start_alone(1, &["--users-file", &machine.path("users")]));
+    let options = [DEFAULT_LOG_LIMIT, "--users-file", &machine.path("users")];
+    let _server = KillOnDrop(machine.start_alone(1, &options));
     let writer = clerk(&machine, &[1]).user("writer").password("w").database(5).connect().unwrap();
     let reader = clerk(&machine, &[1]).password("x").database(5).connect().unwrap();
     for (clerk, command, expected) in [

@@ -1,6 +1,6 @@
 //! A limit counts live data, on every path into a database. A write that can't fit evicts nothing.
 
-use crate::machine::{Client, KillOnDrop, Machine, succeeds, wait_for};
+use crate::machine::{Client, KillOnDrop, LONG_ELECTION_TIMEOUT, Machine, succeeds, wait_for};
 
 struct Limited {
     client: Client,
@@ -114,8 +114,8 @@ fn a_pipeline_may_write_more_than_a_cache_holds() {
 #[test]
 fn the_limit_of_the_leader_applies_beside_watch() {
     let machine = Machine::new();
-    let options = |id| if id == 1 { &["--database-limit=0=10KB"][..] } else { &[] };
-    let _servers = [1, 2, 3].map(|id| KillOnDrop(machine.start(id, options(id))));
+    let _first = KillOnDrop(machine.start(1, &[LONG_ELECTION_TIMEOUT, "--database-limit=0=10KB"]));
+    let _others = [2, 3].map(|id| KillOnDrop(machine.start(id, &[LONG_ELECTION_TIMEOUT])));
     assert!(wait_for(60, || machine.client(2).ask("RPUSH ready 1").parse::<u32>().is_ok()));
     succeeds(&format!("lead 1 --cluster {}", machine.peers()), "");
     let commands = format!("SET a {0}|WATCH b|SET a {0}", "x".repeat(10_000));

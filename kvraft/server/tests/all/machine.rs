@@ -21,6 +21,10 @@ pub use support::servers::{KillOnDrop, connect, stop};
 /// writes, because its log may only grow to 6 to 8 times the limit.
 pub const DEFAULT_LOG_LIMIT: &str = "--log-limit=64MiB";
 
+/// For tests that need the same leader throughout. On a busy machine, a server can stall for longer
+/// than the default timeout.
+pub const LONG_ELECTION_TIMEOUT: &str = "--election-timeout=3s";
+
 /// Folders and ports for up to five servers, whose numbers count from 1.
 pub struct Machine(pub TempDir, pub u16);
 

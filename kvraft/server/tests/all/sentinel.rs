@@ -1,6 +1,6 @@
 //! Servers that answer as Sentinels.
 
-use crate::machine::{Client, KillOnDrop, Machine, succeeds, wait_for};
+use crate::machine::{Client, KillOnDrop, LONG_ELECTION_TIMEOUT, Machine, succeeds, wait_for};
 use std::fs;
 
 const WHERE: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME any-name";
@@ -22,10 +22,15 @@ fn master(machine: &Machine, asked: u16, old: u16) -> u16 {
     found.unwrap()
 }
 
-/// Returns the number of the leader, without the command `SENTINEL`.
+/// Waits for a leader without the command `SENTINEL`, and returns its number.
 fn leader(machine: &Machine) -> u16 {
     let leads = |it: &u16| machine.client(*it).ask("INFO").contains(&format!("leader_id:{it}"));
-    (1..=3).find(leads).unwrap()
+    let mut found = None;
+    assert!(wait_for(60, || {
+        found = (1..=3).find(leads);
+        found.is_some()
+    }));
+    found.unwrap()
 }
 
 #[test]
@@ -127,7 +132,7 @@ fn sentinel_ports_name_each_other_and_carry_only_events() {
     sentinel.expect(&[(WHERE, "127.0.0.1")]);
     assert_eq!(sentinel.ask("ROLE"), "sentinel mymaster");
     let master = format!("master0:name=mymaster,status=ok,address={}", machine.address(leader));
-    assert!(sentinel.ask("INFO").contains(&master));
+    assert!(wait_for(60, || sentinel.ask("INFO").contains(&master)));
     let id = ports.client(leader).ask("SENTINEL MYID");
     assert!(sentinel.ask("SENTINEL SENTINELS x").contains(&format!("runid {id} ")));
     sentinel.expect(&[("PSUBSCRIBE *", "psubscribe * 1"), ("PING", "pong")]);
@@ -143,7 +148,7 @@ fn sentinel_ports_name_each_other_and_carry_only_events() {
 #[test]
 fn servers_share_the_names_that_they_learn_and_refuse_those_that_they_cannot_announce() {
     let machine = Machine::new();
-    let mut servers = machine.start_three(&[]);
+    let mut servers = machine.start_three(&[LONG_ELECTION_TIMEOUT]);
     let leader = leader(&machine);
     let (mut asked, mut listener) = (machine.client(leader), machine.client(leader % 3 + 1));
     for number in 0..1_000 {

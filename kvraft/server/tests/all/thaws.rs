@@ -2,7 +2,9 @@
 
 #![expect(clippy::disallowed_methods, reason = "the freeze is real")]
 
-use crate::machine::{KillOnDrop, Machine, connect, converse, start_new, succeeds, wait_for};
+use crate::machine::{
+    DEFAULT_LOG_LIMIT, KillOnDrop, Machine, connect, converse, start_new, succeeds, wait_for,
+};
 use crate::program::replay;
 use crate::script_kill::{ENDLESS, KILLED, NO_LIMIT, begin};
 use std::io::{Read, Write};
@@ -90,7 +92,7 @@ fn after_a_short_freeze_only_the_long_write_of_a_patient_client_is_done() {
 
 #[test]
 fn the_search_for_the_end_of_a_pipeline_stays_below_the_limit_on_input() {
-    let (machine, port, server) = start_new(&["--max-input=16MiB"]);
+    let (machine, port, server) = start_new(&[DEFAULT_LOG_LIMIT, "--max-input=16MiB"]);
     let server = KillOnDrop(server);
     machine.client(1).expect(&[("DEL a", "0")]);
     signal(&server, "STOP");

@@ -321,13 +321,14 @@ fn pubsub_refuses_what_would_stall_any_server() {
 fn a_quiet_server_drops_its_log() {
     let (machine, _, server) = start_new(&["--log-limit", "4MiB"]);
     let mut client = machine.client(1);
-    for _ in 0..10 {
+    // Only the last write passes a quiet server's limit, so no snapshot can come too early.
+    for _ in 0..6 {
         client.check(&format!("APPEND s {} => …000", "a".repeat(50_000)));
     }
     assert!(wait_for(120, || client.figure("log_bytes") < 1_000));
     stop(server);
     let server = machine.start_alone(1, &[]);
-    expect_soon(machine.port(1), "STRLEN s", "500000");
+    expect_soon(machine.port(1), "STRLEN s", "300000");
     stop(server);
 }
 

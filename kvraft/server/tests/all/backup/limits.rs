@@ -1,7 +1,7 @@
 //! Restores and moves into a group with limits: all keys arrive, or nothing changes.
 
 use crate::groups::expect_soon;
-use crate::machine::{DEFAULT_LOG_LIMIT, KillOnDrop, Machine, fails, run, succeeds};
+use crate::machine::{DEFAULT_LOG_LIMIT, KillOnDrop, Machine, fails, run, succeeds, wait_for};
 
 impl Machine {
     /// Starts two clusters. Only the second has these options.
@@ -73,7 +73,8 @@ fn the_limit_of_a_server_that_is_not_named_counts() {
         expect_soon(machine.port(number), "SETRANGE a 15000 x", "15001");
     }
     let (file, address) = (machine.path("file"), machine.address(3));
-    succeeds(&format!("backup {file} {}", machine.peers()), "");
+    // A backup fails during an election.
+    assert!(wait_for(60, || run(&format!("backup {file} {}", machine.peers())).0));
     fails(&format!("restore {file} --cluster {address} --database 0 --into 1"), "from 10000 bytes");
 }
 

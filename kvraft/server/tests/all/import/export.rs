@@ -2,7 +2,7 @@
 
 use super::{REDIS, expect, fill, import, repeat, start_redis};
 use crate::groups::expect_soon;
-use crate::machine::{KillOnDrop, Machine, program, succeeds, wait_for};
+use crate::machine::{DEFAULT_LOG_LIMIT, KillOnDrop, Machine, program, succeeds, wait_for};
 use std::process::{Command, Stdio};
 use support::or_skip;
 
@@ -128,7 +128,7 @@ fn the_script_of_an_export_declares_its_keys() {
 fn an_export_copies_what_fits_and_stops_before_redis_evicts() {
     let options = ["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"];
     let (machine, _redis, mut redis) = or_skip!(start_redis(&options));
-    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    let _server = KillOnDrop(machine.start_alone(1, &[DEFAULT_LOG_LIMIT]));
     expect_soon(machine.port(1), "SETRANGE large 2500000 x", "2500001");
     expect(export(&machine.address(REDIS), &machine).spawn(), 0, &["keys copied: 1"]);
     for (count, words) in [
