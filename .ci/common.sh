@@ -46,6 +46,12 @@ together() {
     for lane; do
         if [ "${pids[$lane]}" = failed ]; then cat "$out/ci-$lane.log"; fi
     done
+    # A viewer may show only the end of the output, so the messages of failed tests come again.
+    for lane; do
+        if [ "${pids[$lane]}" = failed ]; then
+            grep -a -A 8 -e '^---- .* stdout ----$' "$out/ci-$lane.log" || true
+        fi
+    done
     return "$status"
 }
 
