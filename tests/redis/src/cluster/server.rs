@@ -97,7 +97,10 @@ impl Machine {
     ) {
         self.step(cx, |cx| step(server, cx));
         server.server().check_invariants(cx.disk);
-        server.server().service().service().check_invariants();
+        // This check reads every key, and the cases that measure a rate have thousands.
+        if self.limits.request_micros.is_none() {
+            server.server().service().service().check_invariants();
+        }
     }
 
     /// Runs a step of the server, in which its group is alone.
