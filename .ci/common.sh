@@ -46,7 +46,7 @@ together() {
     for lane; do
         if [ "${pids[$lane]}" = failed ]; then cat "$out/ci-$lane.log"; fi
     done
-    # A viewer may show only the end of the output, so the messages of failed tests come again.
+    # Repeats the messages of failed tests, because a CI service may show only the end of the log.
     for lane; do
         if [ "${pids[$lane]}" = failed ]; then
             grep -a -A 8 -e '^---- .* stdout ----$' "$out/ci-$lane.log" || true

@@ -22,7 +22,7 @@ fn master(machine: &Machine, asked: u16, old: u16) -> u16 {
     found.unwrap()
 }
 
-/// Waits for a leader without the command `SENTINEL`, and returns its number.
+/// Waits for a leader, and returns its number. Doesn't use the command `SENTINEL`.
 fn leader(machine: &Machine) -> u16 {
     let leads = |it: &u16| machine.client(*it).ask("INFO").contains(&format!("leader_id:{it}"));
     let mut found = None;

@@ -321,7 +321,7 @@ fn pubsub_refuses_what_would_stall_any_server() {
 fn a_quiet_server_drops_its_log() {
     let (machine, _, server) = start_new(&["--log-limit", "4MiB"]);
     let mut client = machine.client(1);
-    // Only the last write passes a quiet server's limit, so no snapshot can come too early.
+    // Only the last write exceeds a quiet server's log limit, so no snapshot can come too early.
     for _ in 0..6 {
         client.check(&format!("APPEND s {} => …000", "a".repeat(50_000)));
     }
