@@ -122,7 +122,10 @@ impl SandboxedBuild {
             for (file, text) in &package.files {
                 let path = folder.join(file);
                 fs::create_dir_all(path.parent().unwrap_or(&folder))?;
-                fs::write(path, text)?;
+                // A new modification time would make cargo compile the shared program again.
+                if !fs::read(&path).is_ok_and(|old| old == text.as_bytes()) {
+                    fs::write(path, text)?;
+                }
             }
         }
         Ok(())
