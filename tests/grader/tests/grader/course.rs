@@ -184,12 +184,38 @@ fn skeletons_compile_in_the_grader_with_only_the_given_solutions() {
 }
 
 #[test]
-#[ignore = "takes minutes, because it compiles a submission"]
-fn the_textbook_solution_gets_all_points() {
+#[ignore = "takes minutes, because it compiles the code that all submissions share"]
+fn the_textbook_solution_gets_all_points_from_an_autograder_that_compiles_nothing_twice() {
+    // Rust is installed, and the grader is compiled. The teacher's files come from Windows.
+    const SET_UP: &str = r#"mkdir -p results source/labs/target/release
+        tar -C "$ROOT" --exclude=target --exclude=.git -c . | tar -C source/labs -x
+        cp source/labs/tests/grader/gradescope/* submission/handout.toml source
+        cp "$GRADER" source/labs/target/release
+        windows() { printf '\xef\xbb\xbf%b\r\n' "$3" | iconv -f UTF-8 -t "$2" > "source/$1"; }
+        windows parts UTF-8 3a,3b,3x
+        windows seeds UTF-16LE '# Hidden\r\n4711'
+        windows options UTF-16BE '--handout source --visible 0\r\n--tree source/labs'
+        apt-get() { :; }; curl() { :; }; cargo() { :; }
+        . source/setup.sh"#;
+    // All shared code is a part of `lab` or `judge`, so compiling any of it again fails. The
+    // changed files are newer than the build, as they can be in a copy of an image.
+    const GRADE: &str = "echo broken | tee source/labs/tests/{lab,judge}/src/lib.rs
+        env -i PATH=/usr/bin:/bin CARGO_TARGET_DIR=other AUTOGRADER=. \\
+            bash source/run_autograder > log
+        grep 'hidden seeds: 1, .* safety cap: 70%' log
+        test ! source/labs/target/grader/base/target/release/base -nt source/labs/Cargo.toml
+        test ! -e source/seeds";
     let folder = tempfile::tempdir().unwrap();
-    let student = folder.path().join("student");
-    hand_out(&student, "lab3", "lab2");
-    handout::solve_lab3(&root(), &student.join("docs/labs/lab3")).unwrap();
-    let grader = command(&[student.to_str().unwrap()]);
-    assert_eq!(points(grader, &folder.path().join("grades")), ["student 100.00/100 graded"]);
+    let path = |name: &str| folder.path().join(name);
+    hand_out(&path("submission"), "lab3", "lab2");
+    handout::solve_lab3(&root(), &path("submission/docs/labs/lab3")).unwrap();
+    for script in [SET_UP, GRADE] {
+        let mut bash = Command::new("bash");
+        bash.args(["-exc", script]).current_dir(path("")).env("AUTOGRADER", path(""));
+        bash.env("ROOT", root()).env("GRADER", env!("CARGO_BIN_EXE_grader"));
+        let (status, stdout, stderr) = run(bash);
+        assert_eq!(status, Some(0), "{stdout}\n{stderr}");
+    }
+    let results = fs::read_to_string(path("results/results.json")).unwrap();
+    assert!(results.starts_with("{\n  \"score\": 100.0,"), "{results}");
 }
