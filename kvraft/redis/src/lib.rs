@@ -17,7 +17,7 @@
 //! # Layers
 //!
 //! A module imports only modules that come after it in this table. The test
-//! `tests/lab/tests/tools/layers.rs` reads the table, and checks that.
+//! `tests/lab/tests/slow/layers.rs` reads the table, and checks that.
 //!
 //! | module | contents |
 //! |---|---|

@@ -6,7 +6,7 @@
 //! [upgrades](guide::versions). Other processes call your state machine with a [`Client`]. A
 //! [`Clerk`] is the client of the key/value store `kvraft`.
 //!
-//! ```no_run
+//! ```no_run,standalone_crate
 #![doc = include_str!("../examples/counter.rs")]
 //! ```
 //!

@@ -75,8 +75,3 @@ pub(crate) fn run(folder: &Path, first_port: u16) -> Result<(), Box<dyn Error>> 
 fn main() -> Result<(), Box<dyn Error>> {
     run(Path::new("tickets"), 7001)
 }
-
-// A copy of this example doesn't need its tests.
-#[cfg(all(test, unix))]
-#[path = "../tests/examples/embedded.rs"]
-mod tests;

@@ -114,8 +114,3 @@ pub(crate) fn serve(arguments: &Serve) -> Result<(), String> {
 fn main() -> Result<(), String> {
     serve(&Serve::parse_from(with_config_file(std::env::args_os())?))
 }
-
-// A copy of this example doesn't need its tests.
-#[cfg(test)]
-#[path = "../tests/examples/lock_server.rs"]
-mod tests;

@@ -2,12 +2,10 @@
 
 mod failures;
 mod faults;
-mod mistakes;
 mod ordered;
 #[path = "../../examples/paxos/main.rs"]
 #[expect(dead_code, reason = "the tests don't call `main`")]
 mod paxos;
-mod primary_backup;
 mod search;
 mod two_phase;
 

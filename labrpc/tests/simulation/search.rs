@@ -1,6 +1,6 @@
 //! The search makes exactly the runs that a count by hand gives.
 
-use crate::{A, B, ms, paxos};
+use crate::{A, B, ms, paxos, two_phase};
 use labrpc::Deviation::{Crash, Delay, Isolate, Lose, Pause, Repeat};
 use labrpc::{Context, Instant, NodeId, Persister, Process, Simulation, Trace, World};
 use std::collections::BTreeSet;
@@ -129,4 +129,15 @@ fn a_crash_can_interrupt_the_boot_after_a_restart() {
     let test = test.always("it is whole", |world| world.disk(A).state() == b"whole");
     let failure = test.search(2, 1_000).run().unwrap_err();
     assert_eq!(failure.case.unwrap(), "seed 0, crash n0#0 20ms, tear:1 n0#1 20ms");
+}
+
+#[test]
+fn results_do_not_depend_on_the_threads() {
+    let results = |jobs| {
+        [None, Some(two_phase::Mistake::ForgetsDecision)].map(|mistake| {
+            let test = two_phase::simulation(mistake).jobs(jobs);
+            format!("{:?} {:?}", test.run(), test.search(2, 5_000).run())
+        })
+    };
+    assert_eq!(results(1), results(5));
 }

@@ -18,7 +18,7 @@ mod store {
 lab::part_tests! { [names_server names_groups] (Catalogue::reference().with_test_seeds(1)) }
 
 /// Runs the scenarios of lab 3 with servers that answer reads by `ReadIndex`. One seed is enough, because only the
-/// reads differ from the runs of `kv_tests!`, and `.ci/run` runs twenty.
+/// reads differ from the runs of `kv_tests!`, and `.ci/run` runs ten.
 #[test]
 #[ignore = "long"]
 fn lab_3_with_reads_by_index() {

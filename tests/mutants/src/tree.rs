@@ -18,6 +18,9 @@ const PROFILE: &str = "mutants";
 /// own, so they don't count as tests of the package.
 const SCENARIO_TESTS: &str = "suites";
 
+/// The test program that cargo runs only on request.
+const SLOW_TESTS: &str = "slow";
+
 /// The output of `cargo metadata`.
 #[derive(Deserialize)]
 struct Metadata {
@@ -166,14 +169,15 @@ impl Tree {
         let Metadata { packages } = serde_json::from_slice(&output.stdout)?;
         let found = packages.into_iter().find(|it| it.name == package);
         let targets = found.ok_or(format!("the workspace has no package `{package}`"))?.targets;
-        if targets.iter().all(|it| it.name != SCENARIO_TESTS) {
+        if targets.iter().all(|it| it.name != SCENARIO_TESTS && it.name != SLOW_TESTS) {
             return Ok(vec![Vec::new()]);
         }
         let option = |target: &Target| match target.kind[0].as_str() {
             "lib" => "--lib".to_string(),
             kind => format!("--{kind}={}", target.name),
         };
-        let programs = targets.iter().filter(|it| it.test && it.name != SCENARIO_TESTS);
+        let programs = targets.iter().filter(|it| it.test || it.name == SLOW_TESTS);
+        let programs = programs.filter(|it| it.name != SCENARIO_TESTS);
         let mut commands: Vec<Vec<String>> = vec![programs.map(option).collect()];
         commands.retain(|options| !options.is_empty());
         if targets.iter().any(|it| it.doctest) {

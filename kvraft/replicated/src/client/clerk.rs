@@ -12,7 +12,7 @@ use std::time::Duration;
 /// A client of the store `kvraft`, from its version 0.5.0 on, with or without groups. Each write
 /// takes effect at most once, and exactly once on success, even if servers fail or slots move.
 ///
-/// ```no_run
+/// ```no_run,standalone_crate
 #[doc = include_str!("../../examples/clerk.rs")]
 /// ```
 ///

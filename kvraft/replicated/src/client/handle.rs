@@ -143,7 +143,7 @@ impl<T> Pending<T, Error> {
     /// This is possible until the program has taken a reply, or an error that
     /// [can't be resumed](Error::can_resume). Otherwise, the next result is [`ErrorKind::Invalid`].
     ///
-    /// ```no_run
+    /// ```no_run,standalone_crate
     #[doc = include_str!("../../examples/resume.rs")]
     /// ```
     ///

@@ -17,7 +17,7 @@ use std::time::Duration;
 /// Calls a [`Machine`] from another process, if its servers [allow](crate::Builder::serve_calls)
 /// that. Each call takes effect at most once, and exactly once on success, even if servers fail.
 ///
-/// ```no_run
+/// ```no_run,standalone_crate
 #[doc = include_str!("../../examples/tickets.rs")]
 /// ```
 ///

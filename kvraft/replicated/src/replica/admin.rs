@@ -14,7 +14,7 @@ use std::time::Duration;
 ///
 /// Its methods block, and can be repeated after an error.
 ///
-/// ```no_run
+/// ```no_run,standalone_crate
 /// let admin = replicated::Admin::new(["127.0.0.1:7001", "127.0.0.1:7002"]);
 /// let id = admin.add("127.0.0.1:7004", "data-4", Some(3))?;
 /// // Now start `Replica::builder(id, ["127.0.0.1:7004"]).data("data-4")`. It takes the place of

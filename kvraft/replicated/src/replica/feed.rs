@@ -78,7 +78,7 @@ impl<M: Machine> Replica<M> {
 /// doesn't see a row that is inserted or changed at or below the cursor, or removed before it is
 /// delivered.
 ///
-/// ```no_run
+/// ```no_run,standalone_crate
 /// # use replicated::{At, Error, Machine, Replica, Table};
 /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
 /// # struct Ledger { journal: Table<u64, String> }

@@ -1,18 +1,18 @@
 //! A cluster for which the test chooses no ports.
 
-use crate::cluster::until;
 use crate::flags::{Flags, Op};
 use replicated::testing::LocalCluster;
 use std::collections::BTreeSet;
+use support::deadline::until_some;
 
 #[test]
 fn a_local_cluster_restarts_with_its_data_and_leaves_nothing() {
     let cluster = LocalCluster::new(3).unwrap();
     let servers = [1, 2, 3].map(|id| cluster.builder(id).start(Flags::default()).unwrap());
-    until(|| servers[2].call(Op::Count).wait().ok());
+    until_some(|| servers[2].call(Op::Count).wait().ok());
     drop(servers);
     let servers = [1, 2].map(|id| cluster.builder(id).start(Flags::default()).unwrap());
-    assert!(until(|| servers[0].read(|it| it.count).wait().ok()) > 0);
+    assert!(until_some(|| servers[0].read(|it| it.count).wait().ok()) > 0);
     let data = cluster.data(1);
     assert!(data.exists());
     drop((servers, cluster));

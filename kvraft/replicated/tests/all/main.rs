@@ -1,34 +1,9 @@
-//! Tests of `Replica` with real servers, and of the simulation for users.
+//! Tests of the simulation for users, and one of real servers. `../slow` has the other tests of
+//! real servers.
 
-#![allow(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "real servers need real time and sockets"
-)]
-
-mod backups;
-mod clients;
-mod cluster;
-mod conditions;
-mod differences;
-mod dropped_field;
-mod feeds;
-mod fees;
-mod first_calls;
+#[allow(dead_code, reason = "the program `slow` uses the rest")]
 mod flags;
-mod guide;
-mod ids;
-#[path = "../../examples/ledger/ledger.rs"]
-mod ledger;
-mod liveness;
 mod local;
-mod logs;
-mod members;
 mod reexports;
-mod replica;
+mod runs;
 mod simulation;
-mod stops;
-mod tables;
-mod till;
-mod traps;
-mod updates;

@@ -1,5 +1,6 @@
 //! Bytes come in pieces of any length. What the client gets doesn't depend on them.
 
+use crate::answers::command;
 use crate::server::Server;
 use kvraft_server::Protocol;
 
@@ -32,17 +33,6 @@ fn a_cut_anywhere_changes_nothing() {
     }
     let bytes: Vec<&[u8]> = CONVERSATION.chunks(1).collect();
     assert_eq!(answers(&bytes), expected, "one byte at a time");
-}
-
-/// Returns a command as clients send it.
-pub fn command(arguments: &[&[u8]]) -> Vec<u8> {
-    let mut bytes = format!("*{}\r\n", arguments.len()).into_bytes();
-    for argument in arguments {
-        bytes.extend_from_slice(format!("${}\r\n", argument.len()).as_bytes());
-        bytes.extend_from_slice(argument);
-        bytes.extend_from_slice(b"\r\n");
-    }
-    bytes
 }
 
 #[test]

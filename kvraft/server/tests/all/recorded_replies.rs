@@ -3,8 +3,8 @@
 mod notation;
 mod reply;
 
+use crate::answers::command;
 use crate::machine::{Client, DEFAULT_LOG_LIMIT, connect, start_new, stop};
-use crate::pieces::command;
 use notation::{Case, Expected, Step};
 use reply::matches;
 use std::collections::BTreeSet;

@@ -2,10 +2,9 @@
 
 #![expect(clippy::disallowed_methods, reason = "Redis is another process")]
 
-use crate::answers::{read, show};
+use crate::answers::{command, read, show};
 use crate::info::LINES;
 use crate::machine::KillOnDrop;
-use crate::pieces::command;
 use crate::server::Server;
 use kvraft_server::Protocol;
 use labrpc::Rng;

@@ -7,7 +7,7 @@ mod mistakes;
 #[expect(dead_code, reason = "the example's `main` isn't called")]
 mod paxos;
 mod peers;
-#[path = "../../../../labrpc/tests/simulation/primary_backup.rs"]
+#[path = "../../../../labrpc/tests/slow/primary_backup.rs"]
 mod primary_backup;
 #[path = "../../../../labrpc/tests/simulation/two_phase.rs"]
 mod two_phase;

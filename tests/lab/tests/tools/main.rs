@@ -4,40 +4,25 @@ mod broken_kv;
 mod broken_raft;
 mod check_history;
 mod command_line;
+mod console;
 mod determinism;
-mod docs;
 mod endless;
-mod errors;
 mod fuzz;
 mod graded;
-mod handouts;
-mod layers;
-mod links;
-mod packages;
 mod picture;
 mod plain_raft;
-mod readmes;
-mod released;
+mod play_server;
 mod scale;
-mod tour;
 
+use console::lab_with;
 use lab::Catalogue;
-use lab::cli::{BAD_USE, Console, WELL, main_with, testing};
+use lab::cli::{BAD_USE, WELL, testing};
 use scenarios::catalogue::Case;
 use std::process::{Command, Output};
 use std::sync::Arc;
 use std::time::Duration;
 use support::deadline;
 use tempfile::TempDir;
-
-/// Runs `lab` in this process, for any catalogue. Returns the exit status, standard output and standard error.
-fn lab_with(catalogue: &Catalogue, words: &[&str]) -> (u8, String, String) {
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let mut console = Console { out: &mut out, err: &mut err, progress: false };
-    let status = main_with(catalogue, ["lab"].iter().chain(words), &mut console);
-    let text = |bytes| String::from_utf8(bytes).expect("the output is UTF-8");
-    (status, text(out), text(err))
-}
 
 /// Runs the program `lab`. Returns the exit status, standard output and standard error.
 fn lab(words: &[&str]) -> (u8, String, String) {

@@ -176,7 +176,9 @@ fn targets() -> Vec<Value> {
 /// Returns the files in the module trees of the targets that have this setting turned on.
 fn files_with(setting: &str, targets: &[Value]) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();
-    for target in targets.iter().filter(|target| target[setting] == true) {
+    // `.ci/run` asks for these by their name.
+    let is_slow = |target: &Value| setting == "test" && target["name"] == "slow";
+    for target in targets.iter().filter(|target| target[setting] == true || is_slow(target)) {
         let root = Path::new(target["src_path"].as_str().unwrap());
         add_tree(root, root.parent().unwrap(), &mut files);
     }

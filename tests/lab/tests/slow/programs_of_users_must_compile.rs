@@ -7,23 +7,23 @@ macro_rules! programs {
         $(
             #[path = $file]
             #[allow(warnings, clippy::all, clippy::pedantic)]
-            mod $name;
+            pub mod $name;
         )*
     };
 }
 programs! {
-    "../../released/programs/freedoms.rs" freedoms
-    "../../released/programs/groups.rs" groups
-    "../../released/programs/heartbeats.rs" heartbeats
-    "../../released/programs/histories.rs" histories
-    "../../released/programs/lab_clusters.rs" lab_clusters
-    "../../released/programs/protocol.rs" protocol
-    "../../released/programs/queue.rs" queue
-    "../../released/programs/queue_in_simulator.rs" queue_in_simulator
-    "../../released/programs/raft_by_hand.rs" raft_by_hand
-    "../../released/programs/student.rs" student
-    "../../released/programs/student_since_2024.rs" student_since_2024
-    "../../released/programs/token_ring.rs" token_ring
+    "../../../released/programs/freedoms.rs" freedoms
+    "../../../released/programs/groups.rs" groups
+    "../../../released/programs/heartbeats.rs" heartbeats
+    "../../../released/programs/histories.rs" histories
+    "../../../released/programs/lab_clusters.rs" lab_clusters
+    "../../../released/programs/protocol.rs" protocol
+    "../../../released/programs/queue.rs" queue
+    "../../../released/programs/queue_in_simulator.rs" queue_in_simulator
+    "../../../released/programs/raft_by_hand.rs" raft_by_hand
+    "../../../released/programs/student.rs" student
+    "../../../released/programs/student_since_2024.rs" student_since_2024
+    "../../../released/programs/token_ring.rs" token_ring
 }
 
 use support::Promise;

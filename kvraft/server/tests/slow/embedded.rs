@@ -6,8 +6,12 @@
     reason = "real servers need real time and sockets"
 )]
 
-use crate::{Op, Tickets};
+#[path = "../../examples/embedded.rs"]
+#[expect(dead_code, reason = "the tests don't call `main`")]
+mod example;
+
 use clap::Parser;
+use example::{Op, Tickets};
 use kvraft_server::serve::{Serve, run_service};
 use kvraft_server::{CallError, Running, TextProtocol};
 use signal_hook::consts::SIGTERM;
@@ -37,7 +41,7 @@ fn start_alone(folder: &tempfile::TempDir, port: u16) -> Result<Running<Tickets>
 #[test]
 fn the_example_runs() {
     let folder = tempfile::tempdir().unwrap();
-    crate::run(folder.path(), free_port()).unwrap();
+    example::run(folder.path(), free_port()).unwrap();
 }
 
 #[test]

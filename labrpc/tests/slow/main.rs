@@ -1,6 +1,13 @@
-//! Ten known mistakes in three protocols.
+//! Checks that `Simulation` finds ten known mistakes in three protocols. Plain `cargo test` leaves
+//! this out: run `cargo test --test slow`.
 
-use crate::{paxos, primary_backup, two_phase};
+#[path = "../../examples/paxos/main.rs"]
+#[expect(dead_code, reason = "the tests don't call `main`")]
+mod paxos;
+mod primary_backup;
+#[path = "../simulation/two_phase.rs"]
+mod two_phase;
+
 use labrpc::{Process, Simulation};
 
 /// Checks that random runs find a mistake and that its case replays. Returns the number of
@@ -61,15 +68,4 @@ fn correct_protocols_raise_no_alarm() {
 #[ignore = "long"]
 fn correct_protocols_raise_no_alarm_in_many_runs() {
     raise_no_alarm(100_000);
-}
-
-#[test]
-fn results_do_not_depend_on_the_threads() {
-    let results = |jobs| {
-        [None, Some(two_phase::Mistake::ForgetsDecision)].map(|mistake| {
-            let test = two_phase::simulation(mistake).jobs(jobs);
-            format!("{:?} {:?}", test.run(), test.search(2, 5_000).run())
-        })
-    };
-    assert_eq!(results(1), results(5));
 }

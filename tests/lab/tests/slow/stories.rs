@@ -1,15 +1,15 @@
 //! Reads the shortened failures that `play` prints, and repeats them from their text alone.
 
-#[path = "../../scenarios/tests/all"]
+#[path = "../../../scenarios/tests/all"]
 #[allow(dead_code, reason = "the tests of the scenarios use the rest")]
 mod shared {
     pub mod paper_raft;
 }
 
 /// The functions that `PaperRaft` calls.
-mod situations {
+pub mod situations {
     pub mod recorder {
-        use crate::{Design, MISTAKE, Mistake, catalogue};
+        use crate::stories::{Design, MISTAKE, Mistake, catalogue};
         use std::cell::Cell;
 
         thread_local! {

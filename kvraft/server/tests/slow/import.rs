@@ -5,11 +5,11 @@ mod estimate;
 mod export;
 mod memory;
 
+use crate::answers::command;
 use crate::groups::expect_soon;
 use crate::machine::{
     Client, KillOnDrop, Machine, fails, program, run, start_new, stop, succeeds, wait_for,
 };
-use crate::pieces::command;
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
 use support::deadline;

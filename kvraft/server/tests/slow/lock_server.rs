@@ -2,6 +2,10 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the processes are real")]
 
+#[path = "../../examples/lock_server.rs"]
+#[expect(dead_code, reason = "the tests don't call `main`")]
+mod example;
+
 use clap::Parser;
 use kvraft_server::serve::Serve;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -26,7 +30,7 @@ const ARGUMENTS: &str = "LOCK_SERVER_ARGUMENTS";
 #[ignore = "another test runs it in child processes"]
 fn child() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
-    crate::serve(&Serve::parse_from(arguments.lines())).unwrap();
+    example::serve(&Serve::parse_from(arguments.lines())).unwrap();
 }
 
 struct Server {
@@ -46,7 +50,7 @@ fn start(id: u16, first: u16, folder: &Path) -> Server {
         folder.display()
     );
     let process = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "tests::child", "--ignored", "--quiet"])
+        .args(["--exact", "lock_server::child", "--ignored", "--quiet"])
         .env(ARGUMENTS, arguments)
         .env("RUST_LOG", "error")
         .stdin(Stdio::piped())

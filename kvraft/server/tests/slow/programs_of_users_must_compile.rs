@@ -3,28 +3,28 @@
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
-#[path = "../../../tests/released/programs/calls.rs"]
+#[path = "../../../../tests/released/programs/calls.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod calls;
-#[path = "../../../tests/released/programs/clients.rs"]
+#[path = "../../../../tests/released/programs/clients.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod clients;
-#[path = "../../../tests/released/programs/node.rs"]
+#[path = "../../../../tests/released/programs/node.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod node;
-#[path = "../../../tests/released/programs/orders.rs"]
+#[path = "../../../../tests/released/programs/orders.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod orders;
-#[path = "../../../tests/released/programs/queue.rs"]
+#[path = "../../../../tests/released/programs/queue.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod queue;
-#[path = "../../../tests/released/programs/queue_embedded.rs"]
+#[path = "../../../../tests/released/programs/queue_embedded.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod queue_embedded;
-#[path = "../../../tests/released/programs/queue_server.rs"]
+#[path = "../../../../tests/released/programs/queue_server.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod queue_server;
-#[path = "../../../tests/released/programs/shelf.rs"]
+#[path = "../../../../tests/released/programs/shelf.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod shelf;
 
@@ -57,7 +57,7 @@ fn services_on_real_servers() {
     let arguments =
         format!("queue\n--stop-with-input\n--id=1\n--peers=127.0.0.1:{port}\n--data={data}");
     let mut server = Command::new(env::current_exe().unwrap())
-        .args(["--exact", "child", "--ignored", "--quiet"])
+        .args(["--exact", "programs_of_users_must_compile::child", "--ignored", "--quiet"])
         .env(ARGUMENTS, arguments)
         .env("RUST_LOG", "error")
         .stdin(Stdio::piped())

@@ -15,7 +15,7 @@ const OTHERS: [&str; 7] = [
     include_str!("../../examples/ledger/ledger.rs"),
     include_str!("../../examples/ledger/main.rs"),
     include_str!("fees.rs"),
-    include_str!("local.rs"),
+    include_str!("../all/local.rs"),
     include_str!("dropped_field.rs"),
 ];
 

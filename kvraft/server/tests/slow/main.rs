@@ -1,0 +1,61 @@
+//! Tests of real servers. Plain `cargo test` leaves them out: run `cargo test --test slow`.
+
+#![cfg(unix)]
+
+#[path = "../all/answers.rs"]
+#[allow(dead_code, reason = "the program `all` uses the rest")]
+mod answers;
+mod backup;
+#[cfg(feature = "types")]
+mod busy;
+mod catch_up;
+#[cfg(feature = "types")]
+mod clerk;
+#[cfg(feature = "types")]
+mod clients;
+#[cfg(feature = "types")]
+mod databases;
+mod embedded;
+#[cfg(feature = "types")]
+mod eviction;
+#[cfg(feature = "types")]
+mod floods;
+mod group_faults;
+mod groups;
+#[cfg(target_os = "linux")]
+mod hostile;
+mod identity;
+#[cfg(feature = "types")]
+mod import;
+mod live_data;
+mod lock_server;
+#[path = "../all/machine.rs"]
+mod machine;
+mod members;
+mod monitoring;
+#[cfg(feature = "types")]
+mod options;
+mod own_service;
+mod program;
+mod programs_of_users_must_compile;
+mod released;
+#[cfg(feature = "types")]
+mod replies;
+#[cfg(feature = "types")]
+mod script_kill;
+#[cfg(feature = "types")]
+mod sentinel;
+#[cfg(feature = "types")]
+mod sizes;
+mod slow_disks;
+mod start;
+mod status;
+#[cfg(feature = "types")]
+mod thaws;
+#[cfg(feature = "types")]
+mod types;
+#[cfg(feature = "types")]
+mod users;
+#[cfg(feature = "types")]
+mod whole_databases;
+mod workers;
