@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # What `run` and `tools` share. Both read this file in the root of the repository.
-# `.ci/run quick` reads it in Bash 3 too.
+# `.ci/run labs` reads it in Bash 3 too.
 
 say() { printf '\n== %s (after %d min %02d s)\n' "$*" $((SECONDS / 60)) $((SECONDS % 60)); }
 
@@ -24,36 +24,6 @@ out=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
 
 # Each package is built once, so there is nothing to keep for a next build.
 export CARGO_INCREMENTAL=0
-
-# Runs functions at the same time, each up to its first failure, and then prints their output. Many steps use one core,
-# or wait for real servers.
-together() {
-    local lane status=0
-    local -A pids
-    for lane; do
-        "$lane" >"$out/ci-$lane.log" 2>&1 &
-        pids[$lane]=$!
-    done
-    for lane; do
-        local log="$out/ci-$lane.log" skips=
-        if wait "${pids[$lane]}" && skips=$(refuse_skips "$log"); then
-            cat "$log"
-        else
-            echo "$skips" >>"$log"
-            status=1 pids[$lane]=failed
-        fi
-    done
-    for lane; do
-        if [ "${pids[$lane]}" = failed ]; then cat "$out/ci-$lane.log"; fi
-    done
-    # Repeats the messages of failed tests, because a CI service may show only the end of the log.
-    for lane; do
-        if [ "${pids[$lane]}" = failed ]; then
-            grep -a -A 8 -e '^---- .* stdout ----$' "$out/ci-$lane.log" || true
-        fi
-    done
-    return "$status"
-}
 
 # Installs a package of conda-forge in a folder of its own. Usage: PROGRAM PACKAGE VERSION
 from_conda() {
@@ -122,6 +92,6 @@ find_browser() {
 }
 
 # The benchmarks have no tests. Their libraries turn on a feature with which cargo would compile
-# the default packages a second time. `.ci/run simulator` tests the designs, in release.
+# the default packages a second time. `.ci/run designs` tests the designs, in release.
 # shellcheck disable=SC2034 # The scripts that read this file use it.
 workspace=(--workspace --exclude benches --exclude designs)
