@@ -7,7 +7,8 @@
 //! use lab::labrpc::Network;
 //!
 //! let setup = Setup { network: Network::unreliable(), ..Setup::new(5) };
-//! KvLab::test(KvImpl::reference(), &setup, 0..50, |lab| async move {
+//! let solution = KvImpl::of::<lab::kvraft::server::Server<lab::raft::Raft>>();
+//! KvLab::test(solution, &setup, 0..50, |lab| async move {
 //!     let clerk = lab.client();
 //!     lab.put(clerk, "x", "a").await;
 //!     let leader = lab.wait_for_leader().await?;
@@ -21,8 +22,7 @@
 //! });
 //! ```
 //!
-//! `KvLab` also checks that the operations are linearizable. `KvImpl::reference()` selects the
-//! solution for real use, with `kvraft::Clerk`.
+//! `KvLab` also checks that the operations are linearizable.
 //! The package `lab` is in the same repository, and this crate's README shows how to depend on it.
 //!
 //! # The solution
@@ -41,7 +41,7 @@
 //!
 //! In that solution, every read takes a log entry, sessions never expire, and a server encodes its
 //! whole state in one step. The other modules pass the same scenarios without these limits. Lab 4
-//! and the program `kvraft` build on them.
+//! and the program `kvraft` build on them. In a test, `KvImpl::reference()` selects them.
 //!
 //! | module | contents | folder |
 //! |---|---|---|

@@ -82,7 +82,8 @@ fn the_script_of_the_readme_passes(student: &Student) {
     let script = readme.split("```").find(|it| it.contains("KvLab::test(")).unwrap();
     let own = "KvImpl::of::<lab3::Lab>()";
     assert!(readme.contains(own));
-    let script = script.strip_prefix("rust").unwrap().replace("KvImpl::reference()", own);
+    let ours = "KvImpl::of::<lab::kvraft::server::Server<lab::raft::Raft>>()";
+    let script = script.strip_prefix("rust").unwrap().replace(ours, own);
     student.write("tests/own.rs", &format!("#[test]\nfn own() {{{script}}}\n"));
     // With this feature, the libraries are compiled already.
     let said = student.cargo(&["test", "--test", "own", "--features", "cluster"]);

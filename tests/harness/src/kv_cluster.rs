@@ -11,6 +11,8 @@ mod reference;
 pub(crate) mod replies;
 #[cfg(feature = "textbook")]
 mod textbook;
+#[cfg(feature = "textbook")]
+mod textbook_lab;
 
 pub use client::{Client, KvTestbed};
 pub use implementation::Lab3;

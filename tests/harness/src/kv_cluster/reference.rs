@@ -17,8 +17,9 @@ use std::marker::PhantomData;
 pub struct ReferenceKv<R>(PhantomData<R>);
 
 impl KvImpl {
-    /// Selects the reference solution.
-    // In the folder `kvraft`, only an example calls it. Its other tests shouldn't compile a store.
+    /// Selects the larger solution, which is built on `kvraft::rsm` and `kvraft::store`. For the
+    /// short one, pass `kvraft::server::Server<Raft>` to [`KvImpl::of`].
+    // Inlined, so that a lab's build compiles this store only if it calls the function.
     #[cfg_attr(not(feature = "reference"), inline)]
     pub fn reference() -> Self {
         Self::of::<ReferenceKv<raft::Raft>>()
