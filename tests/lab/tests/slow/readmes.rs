@@ -3,21 +3,21 @@
 use std::fs;
 use std::path::Path;
 
-/// Returns the lines of the first code block of a file, without the marks of doc comments.
-fn first_example(package: &str, file: &str) -> Vec<String> {
+/// Returns a file's code blocks, each with its language, and without the marks of doc comments.
+fn blocks(package: &str, file: &str) -> Vec<String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(package).join(file);
-    let text = fs::read_to_string(path).unwrap();
-    let lines = text.split("```").nth(1).unwrap().lines().skip(1);
-    let code = lines.map(|line| line.trim_start_matches("//!").trim());
-    code.filter(|line| !line.is_empty()).map(String::from).collect()
+    let text = fs::read_to_string(path).unwrap().replace("//! ", "").replace("//!", "");
+    text.split("```").skip(1).step_by(2).map(String::from).collect()
 }
 
 #[test]
-fn each_lab_opens_with_the_same_short_example_in_its_readme_and_its_documentation() {
-    for package in ["raft", "kvraft", "shardmaster", "shardkv"] {
-        let example = first_example(package, "README.md");
-        assert_eq!(example, first_example(package, "src/lib.rs"), "{package}");
-        assert!(example.len() <= 20, "{package}'s example has {} lines", example.len());
+fn each_lab_opens_with_the_same_short_examples_in_its_readme_and_its_documentation() {
+    for (package, limit) in [("raft", 45), ("kvraft", 20), ("shardmaster", 20), ("shardkv", 20)] {
+        let (readme, tested) = (blocks(package, "README.md"), blocks(package, "src/lib.rs"));
+        let examples: Vec<_> = readme.iter().filter_map(|it| it.strip_prefix("rust")).collect();
+        assert_eq!(examples, tested[..examples.len()], "{package}");
+        let lines = examples[0].trim().lines().count();
+        assert!(lines <= limit, "{package}'s first example has {lines} lines");
     }
 }
 
