@@ -31,9 +31,6 @@ pub struct Bug {
     pub tests: Vec<DirectedTest>,
     /// Why no test can tell the bug from the original code. `None` if a test can.
     pub equivalent: Option<String>,
-    /// Whether the labs' Go tests catch the same bug: `caught` or `passes`. `None` if this wasn't
-    /// tried.
-    pub go: Option<String>,
     /// Whether the bug affects only reads by `ReadIndex`, which lab 2 doesn't use.
     pub only_reads: bool,
     /// Whether the bug is in code that only a store with groups runs.
@@ -194,7 +191,7 @@ impl Bug {
                 }
             }
         }
-        let (go, _no_scenario) = (values.remove("go"), values.remove("no scenario"));
+        values.remove("no scenario");
         if let Some(key) = values.keys().next() {
             return Err(format!("unknown key `{key}`"));
         }
@@ -211,7 +208,6 @@ impl Bug {
             scenarios,
             tests,
             equivalent,
-            go,
             fuzz,
             only_reads: files == ["raft/src/read.rs"],
             only_groups: !files.is_empty() && files.iter().all(|file| is_for_groups(file)),

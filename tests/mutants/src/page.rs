@@ -16,7 +16,7 @@ pub const SEEDS: u64 = 20;
 /// The CPU time for random cases per bug, which is the same for all rows.
 pub const FUZZ_TIME: Duration = Duration::from_secs(30);
 
-const COLUMNS: usize = 8;
+const COLUMNS: usize = 7;
 
 /// The page with the result for every bug.
 #[derive(Debug)]

@@ -168,8 +168,8 @@ pub fn table_head(has_package_tests: bool) -> String {
     let (test, line) =
         if has_package_tests { (" test of the package |", "---|") } else { ("", "") };
     format!(
-        "| bug | scenario or test | property | CPU s | random case | property | CPU s |{test} \
-         Go tests |\n|---|---|---|---|---|---|---|{line}---|"
+        "| bug | scenario or test | property | CPU s | random case | property | CPU s |{test}\n\
+         |---|---|---|---|---|---|---|{line}"
     )
 }
 
@@ -187,9 +187,9 @@ pub fn row(bug: &Bug, examined: &Examined) -> String {
         None => format!("{NOT_RUN} | | "),
     };
     let test = examined.package_tests.as_ref().map(|it| format!(" {} |", test_cell(bug, it)));
-    let (test, go) = (test.unwrap_or_default(), bug.go.as_deref().unwrap_or_default());
+    let test = test.unwrap_or_default();
     let name = bug.name();
-    format!("| [{name}](bugs/{name}.patch) | {scenarios} | {fuzz} |{test} {go} |")
+    format!("| [{name}](bugs/{name}.patch) | {scenarios} | {fuzz} |{test}")
 }
 
 /// Returns a bug's result as JSON.
