@@ -71,8 +71,8 @@ impl Op {
         Ok(Self::Apply { stamp: Stamp::default(), level, term, op })
     }
 
-    /// Returns an entry that only raises the level of the state. No leader has the term 0, so
-    /// version 0.4.0 ignores it.
+    /// Returns an entry that only raises the level of the state. Version 0.4.0 can't decode its
+    /// empty operation, but skips an entry that names another term, and no leader has the term 0.
     pub fn raise(level: u16) -> Self {
         Self::Apply { stamp: Stamp::default(), level, term: Some(0), op: Bytes::default() }
     }
