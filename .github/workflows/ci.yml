@@ -5,16 +5,20 @@ on:
   pull_request:
   workflow_dispatch:
   workflow_call: # from release.yml
+  # Only for the job `advisories`, whose result can change without a commit.
+  schedule:
+    - cron: "17 5 * * 1"
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.workflow }}-${{ github.ref }}
+  group: ci-${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   everything:
+    if: github.event_name != 'schedule'
     strategy:
       fail-fast: false
       matrix:
@@ -63,6 +67,7 @@ jobs:
 
   # A user's build: the newest stable Rust, whose warnings don't fail the job.
   tests:
+    if: github.event_name != 'schedule'
     strategy:
       fail-fast: false
       matrix:
