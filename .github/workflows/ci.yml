@@ -38,7 +38,7 @@ jobs:
       - run: apt-get update && apt-get install --yes python3-pip python3-venv
       - uses: actions/setup-node@v6
         with:
-          node-version: 20
+          node-version: 24
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

@@ -38,7 +38,7 @@ jobs:
           # mdBook ends with status 0 even if a page has a broken include or broken HTML.
           if grep -qE '\b(WARN|ERROR)\b' "$RUNNER_TEMP/book.log"; then exit 1; fi
           cmp docs/playground.html target/book/playground.html
-      - uses: actions/upload-pages-artifact@v4
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: target/book
 
@@ -55,4 +55,4 @@ jobs:
       url: ${{ steps.publish.outputs.page_url }}
     steps:
       - id: publish
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5
