@@ -1,5 +1,5 @@
-# Publishes the manual and the playground on GitHub Pages. It runs only when it is started by hand:
-# see "Publish the manual" in CONTRIBUTING.md.
+# Publishes the manual, the playground and the API documentation on GitHub Pages. It runs only when
+# it is started by hand: see "Publish the manual" in CONTRIBUTING.md.
 name: pages
 on:
   workflow_dispatch:
@@ -16,7 +16,7 @@ defaults:
 jobs:
   build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 10
+    timeout-minutes: 20
     permissions:
       contents: read
     steps:
@@ -28,6 +28,15 @@ jobs:
           init-shell: none
       - name: Install mdBook
         run: micromamba create --yes --prefix "$RUNNER_TEMP/conda" --channel conda-forge mdbook=0.5
+      - run: rustup toolchain install stable --profile minimal --no-self-update
+      - name: Build the API documentation, and list it in the manual's last section on crates
+        run: |
+          crates=(replicated lab raft kvraft shardmaster shardkv labgob labrpc harness
+            linearizability runtime kvraft-server)
+          cargo +stable doc --locked --no-deps --lib "${crates[@]/#/--package=}"
+          for crate in "${crates[@]}"; do
+            echo "- [$crate](../api/${crate//-/_}/index.html)" >>docs/embed/CRATES.md
+          done
       # The playground is a committed file in `docs`, which mdBook copies into the book.
       - name: Build the book
         env:
@@ -38,6 +47,7 @@ jobs:
           # mdBook ends with status 0 even if a page has a broken include or broken HTML.
           if grep -qE '\b(WARN|ERROR)\b' "$RUNNER_TEMP/book.log"; then exit 1; fi
           cmp docs/playground.html target/book/playground.html
+          cp -r target/doc target/book/api
       - uses: actions/upload-pages-artifact@v5
         with:
           path: target/book
