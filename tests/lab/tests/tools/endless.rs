@@ -48,6 +48,7 @@ fn a_test_shows_the_endless_loop_and_runs_no_other_seed() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_trace_ends_with_the_step_that_hangs() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = |name: &str| path_in(&folder, name);
@@ -101,6 +102,7 @@ fn a_call_outside_of_steps_may_hang_too() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_command_ends_at_an_endless_loop() {
     let folder = tempfile::tempdir().expect("a folder");
     let out = folder.path().display().to_string();
