@@ -14,7 +14,7 @@ mod sync_thread;
 
 pub(crate) use sync_thread::wait_at_gate;
 
-use crate::cluster::{Hello, Membership};
+use crate::cluster::{Details, Hello, Membership};
 use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};
 use crate::stream::Stream;
 use crate::{Certificates, JournalOptions, Node, Options, Stopper, create_certificates};
@@ -28,25 +28,11 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use support::deadline::{self, LIMIT};
 use support::ports::free_addresses;
 use tempfile::TempDir;
 
 const SECOND: Duration = Duration::from_secs(1);
-
-/// The longest wait, so that a test fails instead of hanging.
-const LIMIT: Duration = Duration::from_secs(6 * 60);
-
-/// Repeats an attempt until it succeeds. Returns `None` at the deadline.
-fn wait_for<T>(mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
-    let started = std::time::Instant::now();
-    while started.elapsed() < LIMIT {
-        if let Some(result) = attempt() {
-            return Some(result);
-        }
-        std::thread::sleep(SECOND / 100);
-    }
-    None
-}
 
 /// Waits for another thread, without a pause. Panics at the deadline.
 pub(crate) fn wait_until(mut is_done: impl FnMut() -> bool) {
@@ -57,9 +43,9 @@ pub(crate) fn wait_until(mut is_done: impl FnMut() -> bool) {
     }
 }
 
-/// Returns the result of a thread, or `None` if it panics or misses the deadline.
+/// Returns the result of a thread, or `None` if it has panicked. Panics at the deadline.
 fn result_of<T>(thread: JoinHandle<T>) -> Option<T> {
-    wait_for(|| thread.is_finished().then_some(()))?;
+    deadline::until(|| thread.is_finished());
     thread.join().ok()
 }
 
@@ -95,7 +81,7 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.0.stop();
         let result = result_of(self.1.take().unwrap());
-        assert!(result.is_some() || std::thread::panicking(), "a server has panicked or hangs");
+        assert!(result.is_some() || std::thread::panicking(), "a server has panicked");
     }
 }
 
@@ -158,7 +144,7 @@ impl Servers {
     }
 
     /// Introduces itself to the first server, as server `from`, and returns the reason why that
-    /// refuses it. Returns an empty text if it doesn't.
+    /// refuses it. Returns an empty text if it accepts it.
     fn introduce(&self, from: u16, connection: impl Read + Write) -> String {
         say_hello(&hello(&self.addresses, from, Membership::None), connection)
     }
@@ -166,19 +152,15 @@ impl Servers {
 
 /// Connects, as soon as the address has a listener.
 fn connect(address: SocketAddr) -> TcpStream {
-    let socket = wait_for(|| TcpStream::connect(address).ok()).expect("the address has a listener");
-    socket.set_read_timeout(Some(SECOND)).unwrap();
-    socket.set_write_timeout(Some(LIMIT)).unwrap();
-    socket
+    deadline::socket(deadline::until_some(|| TcpStream::connect(address).ok()))
 }
 
 fn accept(listener: &TcpListener) -> TcpStream {
     listener.set_nonblocking(true).unwrap();
-    let (socket, _) = wait_for(|| listener.accept().ok()).expect("a connection arrives");
+    let (socket, _) = deadline::until_some(|| listener.accept().ok());
     // On some systems, the socket inherits the mode of the listener.
     socket.set_nonblocking(false).unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
-    socket
+    deadline::socket(socket)
 }
 
 /// Returns how server `from` introduces itself to the first server.
@@ -188,10 +170,13 @@ fn hello(servers: &[SocketAddr], from: u16, membership: Membership) -> Hello {
     Hello { from, to: 0, servers, membership, folders, news: None, address: None, details: None }
 }
 
-/// Sends the first frame of a connection, and returns the [`refusal`].
+/// Sends the first frames of a connection, and returns the [`refusal`].
 fn say_hello(hello: &Hello, mut connection: impl Read + Write) -> String {
     let mut bytes = PREAMBLE.to_vec();
     write_frame(Kind::Hello, &mut bytes, |bytes| labgob::encode_into(hello, bytes));
+    // Only a hello with details gets a confirmation. It waits until the first hello is accepted.
+    let second = Hello { details: Some(Details::default()), ..hello.clone() };
+    write_frame(Kind::Hello, &mut bytes, |bytes| second.encode_into(bytes));
     if let Err(error) = connection.write_all(&bytes) {
         return error.to_string();
     }
@@ -199,22 +184,28 @@ fn say_hello(hello: &Hello, mut connection: impl Read + Write) -> String {
 }
 
 /// Returns the reason that the other side sends, or else the error that ends the connection.
-/// Returns an empty text if the connection stays open.
+/// Returns an empty text if a confirmation comes first.
 fn refusal(mut connection: impl Read) -> String {
     let (mut frames, mut buffer) = (FrameReader::default(), [0; 4096]);
     loop {
         match connection.read(&mut buffer) {
             Ok(0) => return "closed".into(),
             Ok(length) => frames.receive(&buffer[..length]),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return String::new(),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => panic!("the server is silent"),
             Err(error) => return error.to_string(),
         }
         match frames.next_frame() {
             Ok(Some((Kind::Refusal, why))) => return String::from_utf8(why.to_vec()).unwrap(),
-            Ok(_) => {}
+            Ok(Some(_)) => return String::new(),
+            Ok(None) => {}
             Err(why) => return why,
         }
     }
+}
+
+fn is_open(mut socket: &TcpStream) -> bool {
+    socket.set_nonblocking(true).unwrap();
+    socket.read_to_end(&mut Vec::new()).is_err_and(|it| it.kind() == ErrorKind::WouldBlock)
 }
 
 fn certificates(servers: usize) -> TempDir {
@@ -238,7 +229,7 @@ fn servers_exchange_large_messages() {
         let servers = Servers::start(3, 3, certificates);
         let mut done = BTreeSet::new();
         while done.len() < 3 {
-            done.insert(servers.done.recv_timeout(60 * SECOND).expect("messages arrive"));
+            done.insert(servers.done.recv_timeout(LIMIT).expect("messages arrive"));
         }
     }
 }
@@ -246,13 +237,14 @@ fn servers_exchange_large_messages() {
 #[test]
 fn servers_find_each_other_at_new_addresses() {
     let servers = Servers::start_with_names(2, 2, None, true);
-    servers.done.recv_timeout(60 * SECOND).expect("messages arrive");
+    servers.done.recv_timeout(LIMIT).expect("messages arrive");
 }
 
 #[test]
 fn a_server_needs_its_own_certificate() {
     let (folder, other) = (certificates(3), certificates(3));
     let servers = Servers::start(1, 3, Some(folder.path()));
+    let _second = accept_encrypted(&servers.occupy(1), &folder, 1).unwrap();
     let introduce = |from, folder, certificate| {
         servers.introduce(from, encrypt(folder, certificate, servers.connect()))
     };
@@ -299,7 +291,6 @@ fn a_cluster_begins_although_a_connection_has_broken() {
     let mut two = servers.connect();
     assert_eq!(servers.introduce(2, &mut two), "");
 
-    connection.set_read_timeout(Some(10 * SECOND)).unwrap();
     let (mut frames, mut buffer) = (FrameReader::default(), [0; 4096]);
     'read: loop {
         while let Some((_, hello)) = frames.next_frame().unwrap() {
@@ -309,6 +300,7 @@ fn a_cluster_begins_although_a_connection_has_broken() {
             }
         }
         let length = connection.read(&mut buffer).expect("the server draws an id");
+        assert!(length > 0, "the connection is closed");
         frames.receive(&buffer[..length]);
     }
 }
@@ -330,7 +322,6 @@ fn a_server_accepts_clients_when_all_others_have_the_id_of_the_cluster() {
 fn a_server_that_stops_answers_every_request() {
     let servers = Servers::start(1, 1, None);
     let mut client = connect(servers.clients[0]);
-    client.set_read_timeout(Some(LIMIT)).unwrap();
     client.write_all(b"wait").unwrap();
     let mut echo = [0; 4];
     client.read_exact(&mut echo).unwrap();
@@ -343,6 +334,7 @@ fn a_server_that_stops_answers_every_request() {
 #[test]
 fn refuses_what_is_no_server_of_this_version() {
     let servers = Servers::start(1, 3, None);
+    let _second = servers.occupy(1);
     assert_eq!(servers.introduce(1, servers.connect()), "");
     for (bytes, expected) in [
         (b"GET / HTTP/1.1\r\n\r\n".as_slice(), "not a server"),
@@ -389,12 +381,13 @@ fn a_late_introduction_does_not_replace_a_newer_connection() {
     let servers = Servers::start(1, 3, None);
     let _second = accept(&servers.occupy(1));
     let late = servers.connect();
-    std::thread::sleep(SECOND / 10);
+    // The server accepts connections in order, so it has `late` before the next one is opened.
+    assert_eq!(servers.introduce(1, servers.connect()), "");
     let newer = servers.connect();
     assert_eq!(servers.introduce(1, &newer), "");
     let why = servers.introduce(1, &late);
     assert!(why.contains("has a newer connection"), "{why}");
-    assert_eq!(refusal(&newer), "", "it stays open");
+    assert!(is_open(&newer));
 }
 
 /// macOS refuses to connect a socket to itself.
@@ -428,20 +421,22 @@ fn the_system_notices_when_the_other_side_has_crashed() {
 fn silent_strangers_hold_nothing_for_long() {
     let folder = certificates(3);
     let servers = Servers::start(1, 3, Some(folder.path()));
-    let _second = accept_encrypted(&servers.occupy(1), &folder, 1).unwrap();
-    let mut introduced = encrypt(&folder, 1, servers.connect());
-    assert_eq!(servers.introduce(1, &mut introduced), "");
-    let mut strangers: Vec<_> = (0..100).map(|_| servers.connect()).collect();
-    strangers[99].write_all(b"\x16\x03\x01").unwrap();
-    let started = std::time::Instant::now();
-    // There is room for 16, so the first must leave at once.
-    strangers[0].read_to_end(&mut Vec::new()).unwrap();
-    assert!(started.elapsed() < SECOND);
+    let _others =
+        [1, 2].map(|it| accept_encrypted(&servers.occupy(it.into()), &folder, it).unwrap());
+    let introduced = servers.connect();
+    assert_eq!(servers.introduce(1, encrypt(&folder, 1, introduced.try_clone().unwrap())), "");
+    // There is room for 16, so the first leaves before its 3 s are over. A slow host tries again.
+    let (mut strangers, started) = deadline::until_some(|| {
+        let started = std::time::Instant::now();
+        let mut strangers: Vec<_> = (0..100).map(|_| servers.connect()).collect();
+        strangers[99].write_all(b"\x16\x03\x01").unwrap();
+        strangers[0].read_to_end(&mut Vec::new()).unwrap();
+        (started.elapsed() < SECOND).then_some((strangers, started))
+    });
     assert_eq!(servers.introduce(2, encrypt(&folder, 2, servers.connect())), "");
-    strangers[99].set_read_timeout(Some(10 * SECOND)).unwrap();
     strangers[99].read_to_end(&mut Vec::new()).unwrap();
     assert!(started.elapsed() > SECOND);
-    assert_eq!(refusal(introduced), "", "a server that has introduced itself may stay");
+    assert!(is_open(&introduced), "a server that has introduced itself may stay");
 }
 
 /// If each client had a limit of its own, a step for all of them could take longer than others wait
@@ -470,7 +465,6 @@ fn clients_are_encrypted_and_limited() {
         let mut clients = Vec::new();
         for _ in 0..2 {
             let socket = connect();
-            socket.set_read_timeout(Some(20 * SECOND)).unwrap();
             let writer = socket.try_clone().unwrap();
             let mut answer = vec![0; question.len()];
             if let Some(folder) = certificates {

@@ -4,9 +4,6 @@ use super::*;
 use crate::clients::Clients;
 use mio::{Events, Poll, Token};
 
-/// How long a socket may take nothing. Then the other side waits for ever.
-const STUCK: Duration = Duration::from_secs(60);
-
 /// Sends much before it reads the first answer, as many libraries do.
 fn converse(mut client: impl Read + Write) {
     let question: Vec<u8> = (0..40 << 20).map(|index: u32| (index % 251) as u8).collect();
@@ -16,20 +13,13 @@ fn converse(mut client: impl Read + Write) {
     assert!(answer == question);
 }
 
-fn connect_with_timeout(address: SocketAddr) -> TcpStream {
-    let socket = connect(address);
-    socket.set_write_timeout(Some(STUCK)).unwrap();
-    socket.set_read_timeout(Some(STUCK)).unwrap();
-    socket
-}
-
 #[test]
 #[ignore = "long"]
 fn a_client_may_send_everything_before_it_reads() {
-    converse(connect_with_timeout(Servers::start(1, 1, None).clients[0]));
+    converse(connect(Servers::start(1, 1, None).clients[0]));
     let folder = certificates(1);
     let servers = Servers::start(1, 1, Some(folder.path()));
-    let socket = connect_with_timeout(servers.clients[0]);
+    let socket = connect(servers.clients[0]);
     converse(crate::connect_client(folder.path(), socket).unwrap());
 }
 
@@ -42,7 +32,7 @@ fn the_client_with_the_most_unread_answers_is_disconnected() {
     node.limit_unsent(20 << 20);
     let _node = Running::start(node, |_| Talker::silent(1));
 
-    let (mut small, mut large) = (connect_with_timeout(address), connect_with_timeout(address));
+    let (mut small, mut large) = (connect(address), connect(address));
     let question = vec![b'x'; 4 << 20];
     small.write_all(&question).unwrap();
     let error = (0..100).find_map(|_| large.write_all(&question).err()).expect("it reads nothing");
@@ -72,7 +62,7 @@ fn requests_wait_only_for_a_client_that_reads() {
     let started = std::time::Instant::now();
     while !has_input {
         assert!(started.elapsed() < LIMIT, "the request doesn't arrive");
-        poll.poll(&mut events, Some(STUCK)).unwrap();
+        poll.poll(&mut events, Some(LIMIT)).unwrap();
         for event in &events {
             has_input |= event.is_readable();
             clients.on_event(number, event);

@@ -1,6 +1,6 @@
 //! Two processes say that they are the second server. The test plays both.
 
-use super::{LIMIT, Servers, accept, certificates, encrypt, hello, refusal, wait_for};
+use super::{Servers, accept, certificates, connect, encrypt, hello, is_open, refusal};
 use crate::Certificates;
 use crate::cluster::{Details, Hello, Membership, News};
 use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};
@@ -76,7 +76,6 @@ pub fn accept_encrypted(
 
 /// Waits for the reason why the server closes a connection.
 fn final_refusal(mut socket: TcpStream) -> String {
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
     let mut bytes = Vec::new();
     socket.read_to_end(&mut bytes).unwrap();
     let mut frames = FrameReader::default();
@@ -91,7 +90,7 @@ fn final_refusal(mut socket: TcpStream) -> String {
 
 /// Waits until the first server has believed the second one's cluster id.
 fn wait_until_ready(servers: &Servers) {
-    wait_for(|| TcpStream::connect(servers.clients[0]).ok()).expect("the server accepts clients");
+    connect(servers.clients[0]);
 }
 
 #[test]
@@ -109,8 +108,7 @@ fn a_copy_does_not_displace_the_server_at_the_address() {
         let why = final_refusal(copy);
         assert!(why.contains(&servers.addresses[1].to_string()) && why.contains(place), "{why}");
     }
-    original.set_nonblocking(true).unwrap();
-    assert_eq!(refusal(&original), "", "it stays open");
+    assert!(is_open(&original));
 }
 
 #[test]
@@ -157,10 +155,8 @@ fn a_refused_claim_does_not_loosen_the_check_of_certificates() {
     let folder = certificates(3);
     let servers = Servers::start(1, 3, Some(folder.path()));
     let (news, details) = (Some(News::HasList), Some(Details::default()));
-    let socket = servers.connect();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
     let hello = Hello { news, details, ..hello(&servers.addresses, 1, CLUSTER) };
-    let why = refusal(send(hello, encrypt(&folder, 2, socket)));
+    let why = refusal(send(hello, encrypt(&folder, 2, servers.connect())));
     assert!(why.contains("doesn't confirm"), "{why}");
     let error = accept_encrypted(&servers.occupy(1), &folder, 2).map(drop).unwrap_err();
     assert!(error.to_string().contains("BadCertificate"), "{error}");

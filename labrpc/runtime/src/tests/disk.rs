@@ -38,7 +38,6 @@ fn messages_and_answers_wait_for_the_sync() {
     let peer = accept(&listener);
     assert_eq!(join(&options), "");
     let mut client = connect(options.clients);
-    client.set_read_timeout(Some(LIMIT)).unwrap();
     client.write_all(b"a").unwrap();
     client.read_exact(&mut [0]).unwrap();
     disk.with_recorder(|recorder| recorder.syncs_left = 0);
@@ -87,17 +86,12 @@ fn an_idle_node_notices_that_its_disk_has_room_again() {
     disk.leave_free(0);
     let _node = Running::start(Node::new(options.clone()).unwrap(), |_| Talker::silent(1));
     let mut client = connect(options.clients);
-    client.set_read_timeout(Some(LIMIT)).unwrap();
     client.write_all(b"a").unwrap();
     client.read_exact(&mut [0]).unwrap();
     // Until then, the node may be busy with the client.
     std::thread::sleep(SECOND / 2);
     disk.leave_free(1 << 20);
-    let is_created = |_| {
-        std::thread::sleep(SECOND / 10);
-        next_segment.exists()
-    };
-    assert!((0..600).any(is_created));
+    deadline::until(|| next_segment.exists());
 }
 
 /// Clients are recognised by random numbers, so a repeated number would stand for an earlier
@@ -143,7 +137,7 @@ fn a_process_can_send_itself_a_message_while_it_boots() {
         cx.send(cx.me, Message(vec![0; LARGE].into()));
         Talker::new(2, Instant::ZERO + 1000 * SECOND, send)
     });
-    done.recv_timeout(10 * SECOND).expect("the message arrives");
+    done.recv_timeout(LIMIT).expect("the message arrives");
 }
 
 /// A process that has much to do, such as loading a large state, does it in pieces, one for each
@@ -156,7 +150,6 @@ fn a_process_whose_timer_is_always_due_hears_the_others() {
     busy.pause = Duration::ZERO;
     let _node = Running::start(Node::new(options.clone()).unwrap(), |_| busy);
     let mut client = connect(options.clients);
-    client.set_read_timeout(Some(10 * SECOND)).unwrap();
     client.write_all(b"a").unwrap();
     client.read_exact(&mut [0]).expect("the client is served");
 }

@@ -159,7 +159,6 @@ fn messages_wait_for_their_own_batch_and_answers_for_none() {
     let (mut peer, mut frames) = (accept(&listener), FrameReader::default());
     assert_eq!(join(&options), "");
     let mut client = connect(options.clients);
-    client.set_read_timeout(Some(LIMIT)).unwrap();
     let mut command = |byte: u8| {
         client.write_all(&[byte]).unwrap();
         client.read_exact(&mut [0]).unwrap();
@@ -200,7 +199,6 @@ fn an_old_copy_is_refused_before_a_long_step() {
     assert_eq!(say_hello(&hello(&options.servers, 1, Membership::Joined(7)), &mut to_node), "");
     // An answer shows that the process runs.
     let mut client = connect(options.clients);
-    client.set_read_timeout(Some(LIMIT)).unwrap();
     client.write_all(b"a").unwrap();
     client.read_exact(&mut [0]).unwrap();
 
