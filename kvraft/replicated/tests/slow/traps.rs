@@ -219,8 +219,10 @@ fn an_admin_waits_for_a_new_cluster() {
     let admin = Admin::new(&cluster.peers);
     let why = admin.clone().timeout(Duration::from_millis(100)).members().unwrap_err();
     assert_eq!(why.kind(), ServerErrorKind::Unreachable);
+    let port = TcpListener::bind(&cluster.peers[1]).unwrap();
     let transfer = std::thread::spawn(move || admin.timeout(LONG).lead(2));
-    std::thread::sleep(Duration::from_millis(200));
+    // The servers start after an attempt has failed.
+    support::deadline::run(move || drop(port.accept().unwrap()));
     let _servers = [1, 2].map(|id| cluster.start(id));
     transfer.join().unwrap().unwrap();
 }

@@ -53,7 +53,8 @@ fn a_new_operation_waits_until_all_servers_are_updated() {
     let first = start_later(&cluster, 1);
     assert_eq!(get(first.call(LaterOp::Count)), 2);
     let mut reset = first.call(LaterOp::Reset);
-    assert_eq!(reset.wait_timeout(Duration::from_millis(500)), None);
+    assert_eq!(get(first.call(LaterOp::Count)), 3);
+    assert_eq!(reset.wait_timeout(Duration::ZERO), None);
     drop(second);
     let second = start_later(&cluster, 2);
     assert_eq!(get(reset), 0);
