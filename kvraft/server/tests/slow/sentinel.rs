@@ -36,7 +36,7 @@ fn leader(machine: &Machine) -> u16 {
 #[test]
 fn clients_find_the_leader_and_hear_of_the_next_one() {
     let machine = Machine::new();
-    let mut servers = machine.start_three(&["--master-names", "jobs, cache"]);
+    let mut servers = machine.start_three(&[LONG_ELECTION_TIMEOUT, "--master-names=jobs, cache"]);
     let leader = leader(&machine);
     let follower = leader % 3 + 1;
     let mut sentinel = machine.client(follower);
@@ -66,14 +66,14 @@ fn clients_find_the_leader_and_hear_of_the_next_one() {
 #[test]
 fn a_leader_that_is_cut_off_disconnects_the_clients_that_were_sent_to_it() {
     let machine = Machine::new();
-    let mut servers = machine.start_three(&[]);
+    let mut servers = machine.start_three(&[LONG_ELECTION_TIMEOUT]);
     let leader = leader(&machine);
     // The leader itself is never asked.
     master(&machine, leader % 3 + 1, 0);
     let (mut client, mut monitor) = (machine.client(leader), machine.client(leader));
     client.expect(&[("SET a 1", "OK")]);
     // The follower tells the leader with a call, which is the leader's first.
-    assert!(wait_for(60, || !monitor.ask("INFO clients").contains("rounds:0")));
+    assert!(wait_for(60, || monitor.figure("rounds") > 0));
 
     let _leader = servers.remove(usize::from(leader) - 1);
     servers.clear();
@@ -97,7 +97,7 @@ fn an_option_disconnects_clients_that_use_no_sentinel() {
 #[test]
 fn the_full_leader_of_a_group_is_not_named() {
     let machine = Machine::new();
-    let _servers = machine.start_three(&["--max-clients=8"]);
+    let _servers = machine.start_three(&[LONG_ELECTION_TIMEOUT, "--max-clients=8"]);
     let _second = KillOnDrop(machine.start_alone(4, &[]));
     assert!(wait_for(60, || machine.client(4).ask("DEL nothing") == "0"));
     succeeds(&format!("join {} --wait --store {}", machine.address(4), machine.peers()), "");
@@ -118,7 +118,8 @@ fn the_full_leader_of_a_group_is_not_named() {
 #[test]
 fn sentinel_ports_name_each_other_and_carry_only_events() {
     let (machine, ports) = (Machine::new(), Machine::new());
-    let start = |id| machine.start(id, &[&format!("--sentinel-port={}", ports.port(id))]);
+    let option = |id| format!("--sentinel-port={}", ports.port(id));
+    let start = |id| machine.start(id, &[LONG_ELECTION_TIMEOUT, &option(id)]);
     let mut servers = Vec::from([1, 2, 3].map(|id| KillOnDrop(start(id))));
     for id in 1..=3 {
         let next = format!("port {} ", ports.port(id % 3 + 1));
@@ -157,12 +158,7 @@ fn servers_share_the_names_that_they_learn_and_refuse_those_that_they_cannot_ann
     asked.expect(&[(WHERE, "nil"), ("SENTINEL MASTER more", "ERR No such master")]);
     listener.expect(&[("SUBSCRIBE +switch-master", "subscribe")]);
     // Each report of the follower is a round, and follows the answer to the one before.
-    let mut rounds = || {
-        let info = asked.ask("INFO clients");
-        let (_, rest) = info.split_once("rounds:").unwrap();
-        rest.split_whitespace().next().unwrap().parse::<u32>().unwrap()
-    };
-    assert!(wait_for(60, || rounds() > 4));
+    assert!(wait_for(60, || asked.figure("rounds") > 4));
     servers.remove(usize::from(leader) - 1);
     assert!(listener.answer().starts_with("message +switch-master app-0 "));
 }
