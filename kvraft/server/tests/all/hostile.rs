@@ -77,7 +77,8 @@ fn a_client_cannot_have_a_long_name() {
     for start in [&[b"CLIENT".as_slice(), b"SETNAME"][..], &[b"HELLO", b"2", b"SETNAME"]] {
         let answer = send(&mut server, &command(&[start, &[&name]].concat()));
         assert_eq!(answer, "-ERR the name has 1025 bytes, but the limit is 1024\r\n");
-        assert!(!send(&mut server, &command(&[start, &[&name[1..]]].concat())).starts_with('-'));
+        let answer = send(&mut server, &command(&[start, &[&name[1..]]].concat()));
+        assert!(answer.starts_with(['+', '*']), "{answer}");
     }
 }
 

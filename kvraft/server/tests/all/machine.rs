@@ -207,6 +207,13 @@ impl Client {
         self.answer()
     }
 
+    /// Sends a command, and returns its answer, which must be a bulk string.
+    #[track_caller]
+    pub fn text(&mut self, command: &str) -> String {
+        self.send(command);
+        String::from_utf8(self.value().unwrap()).unwrap()
+    }
+
     /// Checks the beginning of the answer to each of some commands.
     #[track_caller]
     pub fn expect(&mut self, steps: &[(&str, &str)]) {

@@ -41,8 +41,8 @@ fn without_the_option_a_client_needs_tls() {
     let server = machine.start_alone(1, &access.each_ref().map(String::as_str));
     let (mut client, mut answer) = (connect(machine.port(1)), Vec::new());
     client.write_all(b"AUTH secret\r\n").unwrap();
-    let _ = client.read_to_end(&mut answer);
-    assert!(!answer.starts_with(b"+OK"), "{answer:?}");
+    client.read_to_end(&mut answer).unwrap();
+    assert!(answer.len() == 7 && answer[0] == 21, "not a TLS alert: {answer:?}");
     stop(server);
 }
 

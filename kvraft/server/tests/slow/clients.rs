@@ -77,7 +77,7 @@ fn a_client_that_has_closed_its_input_gets_the_list() {
 fn a_server_that_applies_its_log_again_kills_no_new_client() {
     let machine = Machine::new();
     let mut servers = machine.start_three(&[]);
-    machine.client(1).ask("CLIENT KILL USER default");
+    machine.client(1).ask("CLIENT KILL USER default").parse::<u32>().unwrap();
     machine.client(1).expect(&[("SET a 1", "OK")]);
     servers.clear();
     // A client counts as older than the command if their times differ by less than a second.
@@ -104,7 +104,7 @@ fn info_counts_calls_hits_misses_bytes_and_expired_keys() {
     for line in ["net_input_bytes:0\r", "net_output_bytes:0\r", "cmdstat_set:calls=2,usec=0,"] {
         assert!(!info.contains(line), "{line}: {info}");
     }
-    assert!(!client.ask("INFO").contains("cmdstat_"));
+    assert!(!client.text("INFO").contains("cmdstat_"));
     client.expect(&[("MEMORY USAGE a", "nil"), ("SELECT 0", "OK"), ("MEMORY USAGE a", "66")]);
 }
 

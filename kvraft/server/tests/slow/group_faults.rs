@@ -125,7 +125,7 @@ fn slots_are_refused_before_they_fill_a_group() {
     assert_eq!(machine.client(4).ask("DEL bar"), "1");
     assert_eq!(machine.client(4).ask("SETRANGE foo 1499999 x"), "1500000");
     fails(&machine.join(5, 4), "from 0 bytes to 1.5 MB");
-    assert!(!machine.client(4).ask("INFO").contains("plan_version"));
+    assert!(!machine.client(4).text("INFO").contains("plan_version"));
     servers.into_iter().chain([large, small]).for_each(stop);
 }
 

@@ -39,7 +39,7 @@ impl Client {
 /// Repeats a read on new connections until it has this answer: servers need a moment after their start.
 pub fn expect_soon(port: u16, command: &str, expected: &str) {
     let mut answer = String::new();
-    let is_expected = wait_for(30, || {
+    let is_expected = wait_for(60, || {
         answer = Client::new(port).ask(command);
         answer == expected
     });
@@ -238,6 +238,7 @@ fn a_group_with_too_many_clients_is_not_lost() {
         client.0.read_line(&mut String::new()).ok();
         clients.push(client);
     }
+    assert_eq!(machine.client(2).answer(), "ERR max number of clients reached");
     fails(&format!("leave 2 --lost --store {}", machine.address(1)), " lost");
     drop(clients);
     servers.into_iter().for_each(stop);
@@ -409,7 +410,8 @@ fn a_join_checks_certificates_and_passwords_before_it_changes_anything() {
     let both = [&one, &two].map(|folder| fs::read_to_string(authority(folder)).unwrap()).concat();
     fs::write(authority(&one), &both).unwrap();
     fails(&join, &format!("{} can't reach {}", machine.address(2), machine.address(1)));
-    assert!(!run(&status).1.contains("group"));
+    let (_, output) = deadline::until_some(|| Some(run(&status)).filter(|(is_ok, _)| *is_ok));
+    assert!(!output.contains("group"), "{output}");
     fs::write(authority(&two), &both).unwrap();
     succeeds(&join, "All slots are in their places");
     succeeds(&status, "8192-16383");

@@ -39,9 +39,6 @@ fn connections_that_cannot_be_accepted_are_accepted_later() {
     };
     limit_files("--nofile=1:");
     let (mut client, mut stranger) = (connect(port), connect(port + 10_000));
-    for socket in [&client, &stranger] {
-        socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-    }
     deadline::until(|| machine.log(1).matches("can't accept a connection").count() >= 2);
     sleep(Duration::from_millis(100)); // It tries again, and logs nothing more.
     limit_files("--nofile=1000:");

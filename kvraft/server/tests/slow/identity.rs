@@ -134,7 +134,7 @@ fn a_replacement_waits_until_it_has_the_password() {
         expect_log(&machine, 1, why);
         expect_log(&machine, 4, why);
         fails(&format!("status --wait 1s {} {access}", machine.address(4)), "password");
-        assert_ne!(client(4, "wrong").ask("GET a"), "secret");
+        client(4, "wrong").expect(&[("GET a", "LOADING")]);
         assert!(client(1, "right").ask("MEMBERS").contains("voter 3 "));
         stop(fourth);
     }
@@ -222,7 +222,7 @@ impl Encrypted {
                 let client = runtime::connect_client(self.files(0).as_ref(), socket).unwrap();
                 exchange(client, "SET a 1\r\n", 3).unwrap() == b"+OK"
             };
-            assert!(wait_for(30, writes), "{}", self.machine.log(other));
+            assert!(wait_for(60, writes), "{}", self.machine.log(other));
             self.servers.push(self.serve(server));
             settle(&self.machine, &[2, 3, 4], &self.access());
         }

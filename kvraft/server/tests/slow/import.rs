@@ -37,8 +37,8 @@ fn start_redis_from(path: &str, more: &[&str]) -> Result<(Machine, KillOnDrop, C
 /// Runs commands with semicolons between them.
 fn fill(redis: &mut Client, commands: &str) {
     for command in commands.split(';') {
-        let answer = redis.ask(command.trim());
-        assert!(!answer.starts_with("ERR"), "{command}: {answer}");
+        redis.send(command.trim());
+        assert!(!redis.value().is_err_and(|it| it.starts_with('-')), "{command}");
     }
 }
 
@@ -238,7 +238,7 @@ fn a_list_arrives_once_although_the_leader_is_killed() {
     }));
     let running = import(&machine.address(REDIS), &machine.peers()).spawn();
     // Without pauses, so that the import isn't over.
-    assert!((0..1_000_000).any(|_| client.ask("DBSIZE") == "1"));
+    assert!((0..1_000_000).any(|_| client.ask("DBSIZE").parse().is_ok_and(|it: u32| it > 0)));
     servers[usize::from(leader) - 1].0.kill().unwrap();
     expect(running, 0, &["keys copied: 1\n"]);
     compare(&mut redis, machine.port(leader % 3 + 1), "KEYS *; LLEN l; LINDEX l 77777");
@@ -258,7 +258,7 @@ fn a_list_arrives_once_although_its_database_moves() {
         Command::new("/bin/sh").args(["-c", &line]).status().unwrap();
     };
     // Without pauses, so that the import isn't over.
-    assert!((0..1_000_000).any(|_| client.ask("DBSIZE") != "0"));
+    assert!((0..1_000_000).any(|_| client.ask("DBSIZE").parse().is_ok_and(|it: u32| it > 0)));
     signal("STOP");
     let (has_moved, output) = run(&format!("move --database 0 --to 2 --wait --store {store}"));
     signal("CONT");

@@ -34,7 +34,7 @@ fn saving_an_unchanged_store_succeeds() {
     let (machine, _, server) = start_new(&[]);
     let mut client = machine.client(1);
     client.expect(&[("SET a 1", "OK"), ("BGSAVE", "Background saving")]);
-    assert!(wait_for(60, || !client.ask("INFO disk").contains("snapshot_index:0")));
+    assert!(wait_for(60, || client.figure("snapshot_index") > 0));
     client.expect(&[("BGSAVE", "Background saving")]);
     stop(server);
 }

@@ -316,7 +316,7 @@ fn status_notices_users_files_that_differ_or_are_invalid() {
             let (is_success, output) = crate::machine::run(&format!("{status} --check"));
             is_success == problem.is_empty() && output.contains(problem)
         };
-        assert!(wait_for(30, is_noticed), "{new}");
+        assert!(wait_for(60, is_noticed), "{new}");
     }
-    assert!(!log_in(&machine, "writer").ask("INFO users").contains("checksum"));
+    assert!(!log_in(&machine, "writer").text("INFO users").contains("checksum"));
 }

@@ -33,7 +33,7 @@ fn each_command_refuses_the_addresses_of_two_clusters() {
     let mostly_silent =
         [free.clone(), machine.address(4), format!("localhost:{}", machine.port(2))];
     fails(&format!("backup {file} {}", mostly_silent.join(",")), "may be of another");
-    assert!(!machine.client(2).ask("INFO disk").contains("backup_age"));
+    assert!(!machine.client(2).text("INFO disk").contains("backup_age"));
     succeeds(&format!("backup {file} {free},{other}"), "");
 }
 

@@ -122,7 +122,7 @@ fn long_names_are_not_sent_back() {
     repeat(&mut redis, 1, "'SET', string.rep('n', 1500000), 1");
     leave_free(&mut redis, 3_000_000);
     expect_harmless(&mut redis, &mut plain_import(&machine), 3, &["more than 64 KiB: 1\n"]);
-    assert!(!redis.ask("INFO commandstats").contains("cmdstat_pttl"));
+    assert!(!redis.text("INFO commandstats").contains("cmdstat_pttl"));
 }
 
 #[test]
