@@ -1,7 +1,5 @@
 //! Compares the server with Redis, answer by answer, if `redis-server` is installed.
 
-#![expect(clippy::disallowed_methods, reason = "Redis is another process")]
-
 use crate::answers::{command, read, show};
 use crate::info::LINES;
 use crate::machine::KillOnDrop;
@@ -12,8 +10,7 @@ use std::collections::BTreeSet;
 use std::io::{BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
-use std::time::Duration;
-use support::or_skip;
+use support::{deadline, or_skip};
 
 /// What must be the same where an answer differs from that of Redis.
 #[derive(Clone, Copy, PartialEq)]
@@ -119,14 +116,9 @@ impl Redis {
 
     fn connect(&self) -> Connection {
         let path = self.folder.path().join("socket");
-        for _ in 0..1_000 {
-            if let Ok(socket) = UnixStream::connect(&path) {
-                socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-                return Connection(BufReader::new(socket));
-            }
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        panic!("Redis doesn't listen");
+        let socket = deadline::until_some(|| UnixStream::connect(&path).ok());
+        socket.set_read_timeout(Some(deadline::LIMIT)).unwrap();
+        Connection(BufReader::new(socket))
     }
 }
 

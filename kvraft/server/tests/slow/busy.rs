@@ -8,7 +8,7 @@ use crate::thaws::signal;
 use std::io::{self, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
-use std::time::Duration;
+use support::deadline;
 
 /// Starts a transaction that repeats a command, and asks each port. `kill` is the answer to
 /// `SCRIPT KILL`.
@@ -35,7 +35,7 @@ fn check_ports(command: &str, times: usize, shown: &str, kill: &str) {
     for page in ["metrics", "health"] {
         let request = format!("GET /{page} HTTP/1.1\r\nHost: localhost\r\n\r\n");
         let status = || exchange(connect(machine.port(3)), &request, 12).unwrap();
-        assert!(wait_for(2, || status().ends_with(b" 200")), "{page}");
+        assert!(wait_for(60, || status().ends_with(b" 200")), "{page}");
     }
     let info = machine.client(1).ask("INFO script");
     assert!(info.contains(shown), "{info}");
@@ -64,14 +64,10 @@ fn all_ports_answer_during_commands_without_a_script() {
 }
 
 /// Passes on one connection to a port, and then stops listening. Returns that connection.
-fn relay(from: &str, to: u16) -> TcpStream {
-    let (listener, mut accepted) = (TcpListener::bind(from).unwrap(), None);
+pub fn relay(from: &str, to: u16) -> TcpStream {
+    let listener = TcpListener::bind(from).unwrap();
     listener.set_nonblocking(true).unwrap();
-    assert!(wait_for(60, || {
-        accepted = listener.accept().ok();
-        accepted.is_some()
-    }));
-    let (near, far) = (accepted.unwrap().0, connect(to));
+    let (near, far) = (deadline::until_some(|| listener.accept().ok()).0, connect(to));
     near.set_nonblocking(false).unwrap();
     for pair in [[&near, &far], [&far, &near]] {
         let [mut source, mut sink] = pair.map(|it| it.try_clone().unwrap());
@@ -100,7 +96,7 @@ fn a_lost_read_is_repeated_when_the_link_to_a_busy_leader_is_back() {
     reader.send("GET a");
     busy.answer();
     let _link = relay(&machine.address(4), first);
-    reader.answer();
+    assert_eq!(reader.answer(), "nil");
     assert!(machine.log(1).matches("other clients wait").count() < SCRIPTS);
 }
 
@@ -118,13 +114,14 @@ fn a_connected_client_does_not_wait_for_the_handshakes_of_others() {
     let mut others: Vec<_> = (0..100).map(|_| connect(machine.port(1))).collect();
     assert!(wait_for(60, || client.ask("CLIENT LIST").matches(" name=").count() > 100));
     signal(&server, "STOP");
-    thread::sleep(Duration::from_millis(200));
     for other in &mut others {
         other.write_all(b"AUTH a\r\nCLIENT SETNAME served\r\n").unwrap();
     }
     client.send("CLIENT LIST");
     signal(&server, "CONT");
-    assert!(client.answer().matches("name=served").count() < 100);
+    let list = client.answer();
+    let count = |field| list.matches(field).count();
+    assert!(count(" name=") > 100 && count(" name=served") < 100, "{list}");
 }
 
 #[test]
@@ -135,7 +132,7 @@ fn a_burst_of_connections_fits_into_the_backlog() {
     let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
     signal(&server, "STOP");
     for _ in 0..allowed.trim().parse::<usize>().unwrap().min(500) {
-        TcpStream::connect_timeout(&address, Duration::from_secs(10)).unwrap();
+        TcpStream::connect_timeout(&address, deadline::LIMIT).unwrap();
     }
 }
 

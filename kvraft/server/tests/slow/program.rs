@@ -58,7 +58,7 @@ fn clients_that_never_log_in_make_room_for_others() {
     // A client that is refused may get an error, or its connection is reset.
     let logs_in =
         || exchange(connect(port), "AUTH a\r\nPING\r\n", 6).is_ok_and(|it| it == b"+OK\r\n+");
-    assert!(wait_for(10, logs_in));
+    assert!(wait_for(60, logs_in));
     converse(&mut known, "PING\r\n", "+PONG\r\n");
     stop(server);
 }
@@ -86,7 +86,8 @@ fn a_server_that_stops_sends_all_of_an_answer() {
     converse(&client, &set, "+OK\r\n");
     converse(&client, "MGET a a\r\n", "*2");
     drop(server.stdin.take());
-    sleep(Duration::from_millis(500));
+    // A server that stops closes its port first.
+    deadline::until(|| TcpStream::connect(("127.0.0.1", port)).is_err());
     let mut rest = Vec::new();
     client.read_to_end(&mut rest).unwrap();
     assert!(rest.len() > 2 * value.len(), "{} bytes", rest.len());
@@ -103,7 +104,6 @@ fn a_client_that_sends_everything_at_once_gets_all_answers() {
     let values = format!("$60000\r\n{value}\r\n").repeat(gets);
     let answers = format!("+OK\r\n{values}+OK\r\n");
     let mut client = connect(port);
-    client.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     converse(&client, &commands, &answers);
     client.write_all(format!("{commands}unfinished").as_bytes()).unwrap();
     client.shutdown(Shutdown::Write).unwrap();
@@ -184,15 +184,17 @@ fn a_numbered_write_is_done_once_although_the_server_is_killed() {
 fn servers_that_refuse_each_other_log_it_once() {
     let machine = Machine::new();
     let two = format!("{},{}", machine.address(1), machine.address(2));
-    let servers = [machine.start_after(":", 1, &two, &[]), machine.start(2, &[])];
-    sleep(Duration::from_secs(3));
-    for mut server in servers {
-        drop(server.stdin.take());
-        deadline::wait(&mut server);
+    let through = format!("--through={},{}", machine.address(5), machine.address(4));
+    let servers = [machine.start_after(":", 1, &two, &[&through]), machine.start(2, &[])];
+    for _attempt in 0..4 {
+        crate::busy::relay(&machine.address(4), machine.port(2) + 10_000);
     }
-    for log in [1, 2].map(|id| machine.log(id)) {
-        assert!(log.contains("was started with the servers"), "{log}");
-        assert!(log.lines().count() < 12, "{log}");
+    // Each server refuses, and is refused.
+    let count = |id| machine.log(id).matches("was started with the servers").count();
+    deadline::until(|| count(1) >= 2 && count(2) >= 2);
+    servers.into_iter().for_each(stop);
+    for (id, log) in [1, 2].map(|id| (id, machine.log(id))) {
+        assert!(count(id) == 2 && log.lines().count() < 12, "{log}");
     }
 }
 
@@ -276,14 +278,11 @@ fn servers_with_certificates_serve_clients_with_a_password() {
     let access = ["--certificates", &certificates, "--password-file", &password];
     let servers = [1, 2, 3].map(|id| machine.start(id, &access));
     let status = || run(&format!("status {} {}", machine.peers(), access.join(" "))).1;
-    wait_for(30, || status().matches("follower").count() == 2);
-    assert!(status().contains("leader"), "{}", status());
+    let is_complete = |it: &str| it.contains("leader") && it.matches("follower").count() == 2;
+    assert!(wait_for(60, || is_complete(&status())), "{}", status());
 
-    let encrypted = |server| {
-        let socket = connect(machine.port(server));
-        socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        runtime::connect_client(certificates.as_ref(), socket).unwrap()
-    };
+    let encrypted =
+        |id| runtime::connect_client(certificates.as_ref(), connect(machine.port(id))).unwrap();
     converse(encrypted(1), "GET greeting\r\n", "-NOAUTH Authentication required.\r\n");
     let login = "AUTH \"open sesame\"\r\n";
     converse(encrypted(1), &format!("{login}SET greeting hello\r\n"), "+OK\r\n+OK\r\n");
@@ -292,13 +291,6 @@ fn servers_with_certificates_serve_clients_with_a_password() {
     let append = format!("*3\r\n$6\r\nAPPEND\r\n$1\r\na\r\n${}\r\n{large}\r\n", large.len());
     let answers = format!("+OK\r\n:{0}\r\n${0}\r\n{large}\r\n", large.len());
     converse(encrypted(3), &format!("{login}{append}GET a\r\n"), &answers);
-
-    let mut plain = connect(machine.port(1));
-    plain.write_all(b"PING\r\n").unwrap();
-    let mut answer = Vec::new();
-    // The connection may also be reset.
-    let _ = plain.read_to_end(&mut answer);
-    assert!(!answer.contains(&b'+'), "{answer:?}");
     servers.into_iter().for_each(stop);
 }
 

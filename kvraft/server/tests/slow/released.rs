@@ -1,6 +1,6 @@
 //! The data and command lines of users of released versions. See `tests/released/README.md`.
 
-#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the servers are real")]
+#![expect(clippy::disallowed_types, reason = "the servers are real")]
 
 #[cfg(feature = "types")]
 mod collections;
@@ -21,8 +21,6 @@ use std::net::TcpListener;
 use std::ops::Range;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::Duration;
 use support::deadline;
 use support::ports::{self, free_port};
 use support::{Promise, commands};
@@ -96,17 +94,15 @@ fn start_all(folder: &Path, port: u16) -> [Child; 3] {
 
 /// Returns the value of a key, as soon as there is a leader.
 fn get(port: u16, key: &str) -> String {
-    let mut answer = String::new();
-    for _ in 0..100 {
+    let mut answer = Ok(Vec::new());
+    let has_value = wait_for(60, || {
         let mut client = Client::new(port);
         client.send(&format!("GET {key}"));
-        match client.value() {
-            Ok(value) => return String::from_utf8_lossy(&value).into(),
-            Err(line) => answer = line,
-        }
-        sleep(Duration::from_millis(100));
-    }
-    panic!("no value of {key}: {answer}");
+        answer = client.value();
+        answer.is_ok()
+    });
+    assert!(has_value, "no value of {key}: {answer:?}");
+    String::from_utf8_lossy(&answer.unwrap()).into()
 }
 
 /// Checks the values in `stopped.tar.gz`.

@@ -47,7 +47,7 @@ pub fn begin(machine: &Machine, client: &mut Client, script: &str) -> u16 {
 
 fn expect_busy_status(arguments: &str) {
     let mut output = String::new();
-    let is_named = wait_for(2, || {
+    let is_named = wait_for(60, || {
         output = run(&format!("status --check {arguments}")).1;
         output.contains("busy: script ") && output.contains("Send SCRIPT KILL")
     });

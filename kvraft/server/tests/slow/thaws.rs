@@ -11,10 +11,17 @@ use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::process::Command;
 use std::time::Duration;
+use support::deadline;
 
+/// Sends a signal. After `STOP`, waits until the server has stopped.
 pub fn signal(server: &KillOnDrop, name: &str) {
     let command = format!("kill -{name} {}", server.0.id());
     assert!(Command::new("/bin/sh").args(["-c", &command]).status().unwrap().success());
+    if name == "STOP" {
+        let mut state = Command::new("ps");
+        state.args(["-o", "state=", "-p", &server.0.id().to_string()]);
+        deadline::until(|| deadline::output(&mut state).stdout.contains(&b'T'));
+    }
 }
 
 #[test]
@@ -69,6 +76,16 @@ fn give_up(port: u16, commands: &str) {
     let _ = client.write_all(commands.as_bytes());
 }
 
+/// Sends as much of the commands as the system takes, thaws the server, and sends the rest.
+fn converse_across_thaw(server: &KillOnDrop, port: u16, commands: &str, expected: &str) {
+    let mut client = connect(port);
+    client.set_nonblocking(true).unwrap();
+    let sent = client.write(commands.as_bytes()).unwrap();
+    client.set_nonblocking(false).unwrap();
+    signal(server, "CONT");
+    converse(client, &commands[sent..], expected);
+}
+
 fn long_set(key: &str) -> String {
     let value = "x".repeat(400_000);
     format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${}\r\n{value}\r\n", key.len(), value.len())
@@ -82,11 +99,7 @@ fn after_a_short_freeze_only_the_long_write_of_a_patient_client_is_done() {
     signal(&server, "STOP");
     std::thread::sleep(Duration::from_millis(1_200));
     give_up(port, &long_set("late"));
-    std::thread::scope(|threads| {
-        threads.spawn(|| converse(connect(port), &long_set("patient"), "+OK\r\n"));
-        std::thread::sleep(Duration::from_millis(100));
-        signal(&server, "CONT");
-    });
+    converse_across_thaw(&server, port, &long_set("patient"), "+OK\r\n");
     assert_eq!(patient.ask("KEYS *"), "patient");
 }
 
@@ -96,11 +109,8 @@ fn the_search_for_the_end_of_a_pipeline_stays_below_the_limit_on_input() {
     let server = KillOnDrop(server);
     machine.client(1).expect(&[("DEL a", "0")]);
     signal(&server, "STOP");
-    std::thread::scope(|threads| {
-        threads.spawn(|| converse(connect(port), &long_set("a").repeat(45), &"+OK\r\n".repeat(45)));
-        std::thread::sleep(Duration::from_millis(1_200));
-        signal(&server, "CONT");
-    });
+    std::thread::sleep(Duration::from_millis(1_200));
+    converse_across_thaw(&server, port, &long_set("a").repeat(45), &"+OK\r\n".repeat(45));
 }
 
 #[test]
@@ -110,11 +120,11 @@ fn a_pipeline_that_was_given_up_ends_after_a_long_wait_for_a_master() {
     let mut servers = machine.start_three(&[]);
     servers.truncate(1);
     machine.client(1).expect(&[("GET a", "NOMAJORITY")]);
-    let (mut client, mut answers) = (connect(machine.port(1)), String::new());
-    client.write_all(b"SENTINEL MASTERS\r\nECHO started\r\n").unwrap();
-    client.shutdown(Shutdown::Write).unwrap();
-    let _ = client.read_to_string(&mut answers);
-    assert!(!answers.contains("started"), "{answers}");
+    let mut client = machine.client(1);
+    client.send("SENTINEL MASTERS\r\nECHO started");
+    client.0.get_ref().shutdown(Shutdown::Write).unwrap();
+    assert!(client.answer().starts_with("name mymaster "));
+    client.expect_end();
 }
 
 #[test]
