@@ -1,10 +1,11 @@
 //! Large commands, long steps and bad disks, at shrunk sizes.
 
 use crate::{CaseBuilder, case, check_random_cases};
-use redis::{Case, Kind, run};
+use redis::{Case, Kind, run_with_log};
 use serde_json::{Value, json};
 
 const NO_ROOM: &str = "-OOM command not allowed: the disks";
+const SLOW: &str = "** runs a slow script";
 
 #[test]
 fn random_cases_pass_and_combine_every_pair() {
@@ -32,9 +33,16 @@ fn with_large_job() -> CaseBuilder {
     shrunk(&[], limits).at(0, 0, "RPUSH {a}q a^8000")
 }
 
-/// Checks a shrunk random case.
-fn passes(json: &str) {
-    assert_eq!(run(&Case::from_json(json).unwrap()).failure, None);
+/// Checks a saved case, and that it reaches its race: each text must be an event of the run, or
+/// come next in its log. If a text has a server's note (`**`), the log begins with the trace.
+pub fn replay(json: &str, texts: &[&str]) {
+    let has_trace = texts.iter().any(|it| it.contains("**"));
+    let (outcome, log) = run_with_log(&Case::from_json(json).unwrap(), has_trace);
+    assert_eq!(outcome.failure, None);
+    let mut rest = log.as_str();
+    for text in texts.iter().filter(|it| !outcome.has_event(it)) {
+        rest = rest.split_once(text).unwrap_or_else(|| panic!("the case misses {text}")).1;
+    }
 }
 
 #[test]
@@ -175,8 +183,9 @@ fn the_room_on_a_hanging_disk_does_not_count() {
 
 #[test]
 fn a_leader_whose_disk_fills_just_before_the_others_leaves_no_write_in_doubt() {
-    passes(include_str!("all-disks-fill.json"));
-    passes(include_str!("deposed-while-full.json"));
+    replay(include_str!("all-disks-fill.json"), &["** makes way", "n0   <- n2   HasRoom(false)"]);
+    let texts = ["** makes way", "n0   <- n2   HasRoom(false)"];
+    replay(include_str!("deposed-while-full.json"), &texts);
 }
 
 /// The reply to the transaction waits behind a long reply, while its server applies the join.
@@ -302,109 +311,127 @@ fn a_leader_that_makes_way_declines_each_copy_of_a_write() {
 /// The long reply to the first script waits for the end of the second, so its gateway repeats it.
 #[test]
 fn a_copy_that_arrives_during_a_long_script_does_not_run_again() {
-    shrunk(&[], json!({"piece_ms": 1, "script_ms": 65_000}))
+    let trace = shrunk(&[], json!({"piece_ms": 1, "script_ms": 65_000}))
         .with("network", "reliable".into())
         .at(0, 2, "RPUSH {a}q a^896 b^384")
         .at(570, 1, "EVAL_RO $slow_peek 1 {a}q")
         .at(1_373, 2, "EVAL_RO $slow_peek 1 {a}q")
-        .passes(&["!UNKNOWN"]);
+        .trace();
+    assert!(trace.matches("[b\"EVAL_RO\"").count() > 4 && !trace.contains("UNKNOWN"));
 }
 
 #[test]
 fn a_put_back_reaches_a_group_that_has_left_two_plans_ago() {
-    passes(include_str!("put-back-after-leave.json"));
+    let texts = ["** database is copied", "arrived: 16128..16129", "BRPOP {a}r 0 -> [\"{a}r\""];
+    replay(include_str!("put-back-after-leave.json"), &texts);
 }
 
 #[test]
 fn a_refused_write_waits_for_its_other_copy_during_a_long_script() {
-    passes(include_str!("refused-between-scripts.json"));
+    let texts = [SLOW, "Refused(Ok(Failed(Full)))", SLOW, "Refused(", "w19.1.2 -> -OOM"];
+    replay(include_str!("refused-between-scripts.json"), &texts);
 }
 
 #[test]
 fn a_slow_read_does_not_run_again_while_its_reply_is_on_its_way() {
-    passes(include_str!("late-copy-of-a-read.json"));
+    replay(include_str!("late-copy-of-a-read.json"), &["EVAL_RO", SLOW, "{a}q -> [\"w2.1.2^768\""]);
 }
 
 #[test]
 fn a_refused_script_does_not_run_again_after_its_leader_has_made_way() {
-    passes(include_str!("refused-before-making-way.json"));
+    let texts = [SLOW, "w7.1.4", "** makes way", "w7.1.4 -> -OOM"];
+    replay(include_str!("refused-before-making-way.json"), &texts);
 }
 
 #[test]
 fn the_read_of_a_client_that_has_left_takes_no_reply_from_the_next_one() {
-    passes(include_str!("read-of-a-client-that-left.json"));
+    let texts = ["Get { key: b\"{a}0\"", "ZADD", "** reads after a tick", "GET {a}0 -> no answer"];
+    replay(include_str!("read-of-a-client-that-left.json"), &texts);
 }
 
 #[test]
 fn a_command_follows_its_database_after_a_long_sync_of_its_server() {
-    passes(include_str!("moved-during-a-sync.json"));
+    let texts = ["has stalled", "database is copied", "w9.3.2 -> -OOM"];
+    replay(include_str!("moved-during-a-sync.json"), &texts);
 }
 
 #[test]
 fn a_forgotten_write_is_called_so_although_a_server_still_owes_its_answer() {
-    passes(include_str!("forgotten-beside-a-slow-sync.json"));
+    let texts = ["group doesn't answer", "v84 -> -UNKNOWN outcome: the servers remember"];
+    replay(include_str!("forgotten-beside-a-slow-sync.json"), &texts);
 }
 
 #[test]
 fn a_read_is_not_repeated_while_its_long_reply_is_on_its_way() {
-    passes(include_str!("long_reply_during_move.json"));
+    let texts =
+        ["copy begins again", "GET {a}0 -> \"w8.1.2^50000\"", "GET {a}0 -> \"w8.1.2^50000\""];
+    replay(include_str!("long_reply_during_move.json"), &texts);
 }
 
 #[test]
 fn a_new_subscriber_waits_behind_a_long_reply_of_another_group() {
-    let case = serde_json::from_str(include_str!("subscriber_behind_long_reply.json")).unwrap();
-    CaseBuilder(case).passes(&["PSUBSCRIBE c -> [\"psubscribe\""]);
+    let texts = ["a reply occupies a link", "PSUBSCRIBE c -> [\"psubscribe\""];
+    replay(include_str!("subscriber_behind_long_reply.json"), &texts);
 }
 
 #[test]
 fn a_save_begins_again_after_a_needless_fetch() {
-    passes(include_str!("needless_fetch.json"));
+    replay(include_str!("needless_fetch.json"), &["fetches snapshot"]);
 }
 
 /// Otherwise the write behind the `SELECT` would go to the wrong database.
 #[test]
 fn a_select_without_a_majority_may_close_a_connection_that_is_in_use() {
-    passes(include_str!("failed_select.json"));
+    let texts = ["v60 -> 3", "SELECT 1 -> -NOMAJORITY", "v72 -> no answer"];
+    replay(include_str!("failed_select.json"), &texts);
 }
 
 #[test]
 fn two_outages_in_a_row_do_not_make_the_first_large_value_too_large() {
-    passes(include_str!("two_outages.json"));
+    let texts =
+        ["n0   pause", "n2   isolate", "n2   rejoin", "** begins to use level", "^2000 -> 1"];
+    replay(include_str!("two_outages.json"), &texts);
 }
 
 #[test]
 fn a_repeated_getdel_has_the_protocol_of_its_connection() {
-    passes(include_str!("other_protocol.json"));
+    replay(include_str!("other_protocol.json"), &["null of RESP3", "ONCE repeats an answer"]);
 }
 
 #[test]
 fn a_getdel_that_is_repeated_after_a_split_gets_its_first_reply() {
-    passes(include_str!("getdel_across_split.json"));
+    let texts = ["GETDEL {b}0 -> nil", "{b}1 a -> 1", "-> -CROSSSLOT", "GETDEL {b}0 -> nil"];
+    replay(include_str!("getdel_across_split.json"), &texts);
 }
 
 #[test]
 fn a_transaction_on_one_key_gets_no_crossslot_if_a_split_comes_before_its_exec() {
-    passes(include_str!("split_before_exec.json"));
+    let texts = ["UNWATCH -> QUEUED", "EXEC -> -ERR the store has just got groups"];
+    replay(include_str!("split_before_exec.json"), &texts);
 }
 
 #[test]
 fn a_long_sync_disconnects_no_subscriber() {
-    passes(include_str!("subscriber-during-a-long-sync.json"));
+    let texts = ["n2   ** waits for a sync: of 32", "** has stalled", "d7 -> [\"unsubscribe\""];
+    replay(include_str!("subscriber-during-a-long-sync.json"), &texts);
 }
 
 #[test]
 fn a_refused_transaction_publishes_nothing() {
-    passes(include_str!("refused-with-a-message.json"));
+    let texts = ["c v12 -> QUEUED", "EXEC -> [-OOM", "message c v18"];
+    replay(include_str!("refused-with-a-message.json"), &texts);
 }
 
 #[test]
 fn the_room_on_a_hanging_disk_of_the_leader_does_not_count() {
-    passes(include_str!("leader-hangs-beside-a-full-disk.json"));
+    let texts = ["** committed without own disk", "** abandons pieces", "^50000 -> -OOM"];
+    replay(include_str!("leader-hangs-beside-a-full-disk.json"), &texts);
 }
 
 #[test]
 fn a_script_whose_refusal_waits_behind_a_long_reply_runs_once() {
-    passes(include_str!("refusal-behind-a-long-reply.json"));
+    let texts = [SLOW, "w11.1.4", "Refused(Ok(Failed(Full)))", "w11.1.4 -> -OOM"];
+    replay(include_str!("refusal-behind-a-long-reply.json"), &texts);
 }
 
 #[test]

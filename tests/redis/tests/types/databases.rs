@@ -27,7 +27,7 @@ fn a_server_that_lags_asks_the_leader_for_databases() {
     case(&["0.1s crash n2", "2s restart n2"])
         .at(500, 0, "DATABASES ENABLE")
         .at(2_000, 2, "SELECT 1")
-        .shows(&["!DB index"]);
+        .shows(&["SELECT 1 -> OK"]);
 }
 
 /// In both databases, the first watched key gets the same version.

@@ -1,6 +1,7 @@
 //! Whole databases in a store with groups. Servers 0 to 2 have the even databases, and servers 3 to
 //! 5 the odd ones.
 
+use crate::combined::replay;
 use crate::{CaseBuilder, case, check_random_cases};
 use redis::{Case, Kind, run};
 use serde_json::{Value, json};
@@ -140,14 +141,13 @@ fn a_database_that_does_not_fit_holds_up_no_other() {
 
 #[test]
 fn an_abandoned_copy_does_not_fill_its_receiver_for_ever() {
-    let case = Case::from_json(include_str!("abandoned-copy.json")).unwrap();
-    assert_eq!(run(&case).failure, None);
+    replay(include_str!("abandoned-copy.json"), &["copy begins again", "database is copied"]);
 }
 
 #[test]
 fn a_group_that_has_left_forgets_its_database() {
-    let case = Case::from_json(include_str!("left-before-forget.json")).unwrap();
-    assert_eq!(run(&case).failure, None);
+    let texts = ["** database is copied", "n3   crash", "** copies a database that is given"];
+    replay(include_str!("left-before-forget.json"), &texts);
 }
 
 #[test]
@@ -162,8 +162,8 @@ fn only_a_clerk_without_any_way_to_a_group_that_has_left_stays_in_doubt() {
 
 #[test]
 fn calls_that_are_often_resumed_leave_retries_for_a_patient_one() {
-    let case = Case::from_json(include_str!("resumed-calls-take-all-retries.json")).unwrap();
-    assert_eq!(run(&case).failure, None);
+    let texts = ["a write in doubt is resumed after a timeout", "group is silent"];
+    replay(include_str!("resumed-calls-take-all-retries.json"), &texts);
 }
 
 #[test]

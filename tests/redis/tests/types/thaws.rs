@@ -57,7 +57,7 @@ fn requests_that_have_waited_in_a_link_are_dropped() {
 
 #[test]
 fn a_read_is_repeated_and_a_short_freeze_fails_no_write() {
-    case(&UNDER_WAY).at(0, 0, "SET {a}0 1").at(400, 1, "STRLEN {a}0").passes(&["!NOMAJORITY"]);
+    case(&UNDER_WAY).at(0, 0, "SET {a}0 1").at(400, 1, "STRLEN {a}0").passes(&["STRLEN {a}0 -> 1"]);
     case(&["300ms isolate n1", "500ms pause n1", "1900ms rejoin n1", "2000ms resume n1"])
         .at(400, 1, "SET {a}0 open")
         .passes(&[r#"GET {a}0 -> "open""#, "!UNKNOWN"]);

@@ -49,7 +49,7 @@ fn readers_of_a_stream_get_the_next_entry() {
         2,
         "XREADGROUP GROUP g c BLOCK 0 STREAMS x >",
     );
-    case.at(2_000, 0, "XADD x * f b").passes(&["!no answer"]);
+    case.at(2_000, 0, "XADD x * f b").passes(&["!no answer", "!NOMAJORITY", "!UNKNOWN"]);
 }
 
 #[test]
