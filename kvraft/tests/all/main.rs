@@ -23,6 +23,7 @@ mod once;
 mod panics;
 mod parts;
 mod purse;
+mod raft_setup;
 mod reexports;
 mod restore;
 mod rows;

@@ -2,14 +2,16 @@
 //!
 //! For example, a test can let a server lose its leadership and apply another leader's entry in the
 //! same step. The trace shows the server's calls to this Raft.
+//!
+//! The tests of `shardkv` include this file too. Each test program has its own `raft_setup`.
 
-use crate::purse::{Command, Purse};
-use kvraft::rsm::Request;
+use crate::raft_setup::{HOLDS_AT_BOOT, text_of_proposal, text_of_state};
 use labgob::Bytes;
 use labrpc::{Context, Instant, Kind, NodeId, Persister, Wire};
 use raft::{Applied, Config, Consensus, Index, LogId, NotLeader, ReadId, Status, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
+use std::ops::Range;
 
 /// One action of the scripted Raft.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -21,8 +23,18 @@ pub enum Action {
     /// Commits an entry with this command. Without a command, commits the entry that the disk has
     /// at this index.
     Commit(LogId, Option<Bytes>),
+    /// Commits the whole log, and stores the commit index. So a restarted server applies these
+    /// entries again.
+    CommitAll,
+    /// If false, each proposal is followed by a [`CommitAll`](Self::CommitAll).
+    Hold(bool),
+    /// Becomes a follower, replaces the entries after the stored commit index by this command, and
+    /// commits it.
+    Replace(Bytes),
     /// Receives a snapshot.
     Install(LogId, Bytes),
+    /// Receives a snapshot that covers the whole log.
+    InstallAll(Bytes),
     /// Confirms a read, which may be served once everything up to this index is applied.
     Confirm(u64, Index),
     /// Cancels a read, and names the leader if it is known.
@@ -44,12 +56,14 @@ impl Wire for Actions {
 }
 
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "scripts set them independently")]
 pub struct ScriptedRaft {
     term: Term,
     is_leader: bool,
     leader: Option<NodeId>,
     has_no_reads: bool,
     is_single: bool,
+    holds: bool,
     /// The number of reads requested so far.
     reads: u64,
     /// The commands and snapshots that the server has yet to apply.
@@ -89,6 +103,22 @@ impl ScriptedRaft {
                 };
                 self.committed.push_back((id, Committed::Command(command)));
             }
+            Action::CommitAll => {
+                let end = cx.disk.log().end;
+                self.queue(cx.disk, first_uncommitted(cx.disk)..end);
+                cx.disk.save_state(&labgob::encode(&end));
+            }
+            Action::Hold(holds) => self.holds = holds,
+            Action::Replace(command) => {
+                (self.is_leader, self.leader) = (false, None);
+                cx.disk.truncate(first_uncommitted(cx.disk));
+                cx.disk.append(cx.disk.log().end, &command);
+                self.perform(cx, Action::CommitAll);
+            }
+            Action::InstallAll(state) => {
+                let last = LogId { term: self.term, index: Index::new(cx.disk.log().end - 1) };
+                self.perform(cx, Action::Install(last, state));
+            }
             Action::Install(last, state) => {
                 save_snapshot(cx, last, &state);
                 self.committed.push_back((last, Committed::Snapshot(state)));
@@ -103,6 +133,19 @@ impl ScriptedRaft {
             Action::SingleServer => self.is_single = true,
         }
     }
+
+    /// Hands these entries to the server. The disk has no terms, so they get the current one.
+    fn queue(&mut self, disk: &dyn Persister, indexes: Range<u64>) {
+        for index in indexes {
+            let id = LogId { term: self.term, index: Index::new(index) };
+            self.committed.push_back((id, Committed::Command(Bytes::from(disk.record(index)))));
+        }
+    }
+}
+
+/// Returns the index after the stored commit index, or after the snapshot if that is later.
+fn first_uncommitted(disk: &dyn Persister) -> u64 {
+    disk.log().start.max(labgob::decode(disk.state()).unwrap_or_default())
 }
 
 fn save_snapshot(cx: &mut Cx<'_>, last: LogId, state: &[u8]) {
@@ -116,10 +159,11 @@ impl Consensus for ScriptedRaft {
     type Message = Actions;
 
     fn boot(cx: &mut Cx<'_>, _: &[NodeId], _: Config) -> Self {
-        let mut raft = Self::default();
+        let mut raft = Self { holds: HOLDS_AT_BOOT, ..Self::default() };
         if let Ok((last, state)) = labgob::decode_prefix(cx.disk.snapshot()) {
             raft.committed.push_back((last, Committed::Snapshot(Bytes::from(state))));
         }
+        raft.queue(cx.disk, cx.disk.log().start..first_uncommitted(cx.disk));
         raft
     }
 
@@ -141,9 +185,11 @@ impl Consensus for ScriptedRaft {
         }
         let id = LogId { term: self.term, index: Index::new(cx.disk.log().end) };
         cx.disk.append(id.index.get(), command);
-        cx.note("proposed", format_args!("{id} {}", text_of_command(command)));
+        cx.note("proposed", format_args!("{}", text_of_proposal(id, command)));
         if self.is_single {
             self.committed.push_back((id, Committed::Command(Bytes::from(command))));
+        } else if !self.holds {
+            self.perform(cx, Action::CommitAll);
         }
         Ok(id)
     }
@@ -185,21 +231,5 @@ impl Consensus for ScriptedRaft {
         let (term, is_leader) = (self.term, self.is_leader);
         let (last, commit) = (LogId::BEFORE_FIRST, Index::BEFORE_FIRST);
         Status { term, is_leader, last, commit, refused: 0 }
-    }
-}
-
-fn text_of_command(command: &[u8]) -> String {
-    match labgob::decode(command) {
-        Ok(Command::NoOp) => "no-op".into(),
-        Ok(Command::Client(Request { client, seq, op })) => format!("{client:?} {seq:?} {op:?}"),
-        Ok(Command::Internal(op)) => format!("internal {op:?}"),
-        Err(_) => format!("b\"{}\"", command.escape_ascii()),
-    }
-}
-
-fn text_of_state(state: &[u8]) -> String {
-    match labgob::decode::<Purse>(state) {
-        Ok(Purse { coins, sessions, .. }) => format!("{coins} coins, sessions {}", sessions.len()),
-        Err(error) => format!("{error}"),
     }
 }

@@ -6,7 +6,8 @@
 //! client's name, and a group accepts an awaited shard from any sender.
 
 use crate::fixtures::{self, MASTERS, SHARDS, history};
-use crate::scripted_raft::{Action, Actions, Command, Msg, ScriptedRaft, boot};
+use crate::raft_setup::{Command, Msg, boot};
+use crate::scripted_raft::{Action, Actions, ScriptedRaft};
 use kvraft::kv;
 use kvraft::rsm::{
     self, Answer, ClientId, ClientMessage, Config as RsmConfig, Request, Seq, Service,
@@ -162,12 +163,12 @@ fn action() -> impl Strategy<Value = Action> {
     };
     one_of![
         4 => (1..5_u64).prop_map(|term| Action::Lead(Term::new(term))),
-        1 => Just(Action::Follow),
+        1 => Just(Action::Follow(None)),
         1 => any::<bool>().prop_map(Action::Hold),
-        2 => Just(Action::Commit),
+        2 => Just(Action::CommitAll),
         4 => command.prop_map(Action::Replace),
         1 => garbage.prop_map(Action::Replace),
-        1 => state.prop_map(Action::Install),
+        1 => state.prop_map(Action::InstallAll),
     ]
 }
 

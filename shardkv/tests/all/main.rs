@@ -6,7 +6,9 @@ mod configurations;
 mod exchange;
 mod fixtures;
 mod hostile;
+mod raft_setup;
 mod script_runner;
+#[path = "../../../kvraft/tests/all/scripted_raft.rs"]
 mod scripted_raft;
 mod scripts;
 mod store;

@@ -4,7 +4,7 @@ pub mod clerk;
 pub mod group;
 
 use crate::fixtures::{history, next};
-use crate::scripted_raft::Msg;
+use crate::raft_setup::{Msg, op_text};
 use kvraft::kv;
 use kvraft::rsm::{Answer, ClientId, ClientMessage, Reply, Request, Seq};
 use kvraft::store::Failure;
@@ -73,7 +73,7 @@ fn message_text(to: NodeId, message: &Msg) -> String {
             format!("-> {to} {:?} {:?} {}", reply.client, reply.seq, answer_text(&reply.answer))
         }
         Message::Store(ClientMessage::Request(Request { seq, op, .. })) => {
-            format!("-> {to} {} ({seq:?})", crate::scripted_raft::op_text(op))
+            format!("-> {to} {} ({seq:?})", op_text(op))
         }
         other => format!("-> {to} {other:?}"),
     }

@@ -2,7 +2,8 @@
 
 use super::{Script, parse_group_answer, parse_op};
 use crate::fixtures::{MASTERS, request};
-use crate::scripted_raft::{Actions, Msg};
+use crate::raft_setup::Msg;
+use crate::scripted_raft::Actions;
 use goldenscript::Context as Line;
 use kvraft::rsm::{self, ClientId, ClientMessage, Seq};
 use labrpc::{Context, Instant, ManualDriver, NodeId};

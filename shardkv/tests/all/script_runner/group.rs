@@ -3,7 +3,8 @@
 
 use super::{Script, parse_group_answer, parse_op};
 use crate::fixtures::{SHARDS, request, with_values};
-use crate::scripted_raft::{Action, Actions, Command as Entry, Msg, ScriptedRaft, boot};
+use crate::raft_setup::{Command as Entry, Msg, boot};
+use crate::scripted_raft::{Action, Actions, ScriptedRaft};
 use goldenscript::Context as Line;
 use kvraft::rsm::{self, ClientId, ClientMessage, Seq};
 use labrpc::{ManualDriver, NodeId, Process};
@@ -197,9 +198,9 @@ impl ScriptRunner {
         let words: Vec<String> = text.split(' ').map(String::from).collect();
         Ok(match words[0].as_str() {
             "lead" => Action::Lead(Term::new(words[1].parse()?)),
-            "follow" => Action::Follow,
+            "follow" => Action::Follow(None),
             "hold" => Action::Hold(true),
-            "commit" => Action::Commit,
+            "commit" => Action::CommitAll,
             "replace" => {
                 Action::Replace(labgob::encode(&Entry::Own(self.parse_own(&words[1..])?)).into())
             }
