@@ -3,7 +3,7 @@
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 use designs::mistake::{self, Mistake};
-use designs::trial::{Catch, Trial, most_frequent};
+use designs::trial::{Catch, Runs, Trial, most_frequent};
 use designs::{DESIGNS, Design};
 use lab::cli::{BAD_USE, CLOSED, Console, FAILED, WELL, main_with};
 use std::io::{self, IsTerminal, Write};
@@ -137,7 +137,7 @@ fn trial(names: &[String], seeds: u64, only_adversary: bool) -> io::Result<u8> {
             }
         };
         for mistake in mistakes {
-            let catches = trial.catches(mistake, 0..seeds);
+            let catches = trial.catches(mistake, 0..seeds, Runs::Twice, usize::MAX);
             write!(out, "| {design_name} | `{}` | {} of {seeds} ", mistake.name, catches.len())?;
             match most_frequent(&catches) {
                 Some(it) => writeln!(out, "| `{}` | {} |", it.scenario, it.failure.property)?,

@@ -4,7 +4,8 @@
 mod verdicts;
 
 use designs::DESIGNS;
-use designs::trial::Trial;
+use designs::mistake::Mistake;
+use designs::trial::{Runs, Trial};
 use std::fs;
 use std::process::Command;
 use support::deadline;
@@ -17,6 +18,11 @@ const RARELY_HARMFUL: [&str; 4] = [
     "moves_publish_rereads_version",
     "moves_frozen_obeys_any_delete",
 ];
+
+/// Saves the second run of a seed, except for the mistake that only a comparison shows.
+fn runs_for(mistake: &Mistake) -> Runs {
+    if mistake.name == "moves_snapshot_in_hash_order" { Runs::Twice } else { Runs::Once }
+}
 
 /// Runs the program, and returns its exit status and its output.
 fn designs(arguments: &str) -> (i32, String) {
@@ -34,8 +40,8 @@ fn each_solution_passes_and_each_mistake_fails_on_most_seeds() {
     for design in DESIGNS {
         let trial = Trial::new(design).unwrap();
         for mistake in design.mistakes {
-            let seeds = trial.catches(mistake, 0..10).len();
             let least = if RARELY_HARMFUL.contains(&mistake.name) { 5 } else { 9 };
+            let seeds = trial.catches(mistake, 0..10, runs_for(mistake), least).len();
             assert!(seeds >= least, "{} fails on {seeds} of 10 seeds", mistake.name);
         }
     }
@@ -48,7 +54,7 @@ fn the_adversary_alone_catches_nine_in_ten_mistakes() {
         let trial = Trial::of_adversary(design);
         for mistake in design.mistakes {
             all += 1;
-            if (0..10).all(|seed| trial.catches(mistake, seed..seed + 1).is_empty()) {
+            if trial.catches(mistake, 0..10, runs_for(mistake), 1).is_empty() {
                 missed.push(mistake.name);
             }
         }
