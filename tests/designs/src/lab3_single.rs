@@ -1,14 +1,16 @@
-//! A second solution of lab 3, with three safe variants:
+//! A second solution of lab 3, with four safe variants:
 //!
 //! - Each copy of a request gets an entry, and waits at its index for up to two seconds.
 //! - A session has only the number of the clerk's last write. A repeated get reads again.
 //! - A clerk asks one server at a time, and accepts replies to its earlier attempts.
 
+pub mod cache_mistakes;
 mod clerk;
 pub mod mistakes;
 mod server;
 mod store;
 
+use crate::harmless::REPLIES_ARE_REQUESTS;
 use clerk::Clerk;
 use lab::kvraft::kv::Op;
 use lab::kvraft::rsm::Config;
@@ -31,6 +33,9 @@ pub trait Variant: 'static {
     const REGISTERS: bool = false;
     /// Whether a clerk without a reply tries a random server, possibly the same one.
     const RETRIES_AT_RANDOM: bool = false;
+    /// Whether a session has the reply to the clerk's last operation, even to a get. Any server
+    /// answers a repeat from there.
+    const CACHES_REPLIES: bool = false;
 }
 
 /// The solution without any variation.
@@ -59,6 +64,13 @@ impl Variant for Random {
     const RETRIES_AT_RANDOM: bool = true;
 }
 
+/// The variant with [`Variant::CACHES_REPLIES`].
+pub struct Cache;
+
+impl Variant for Cache {
+    const CACHES_REPLIES: bool = true;
+}
+
 type Cx<'a> = Context<'a, Message>;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -84,7 +96,7 @@ struct Request {
     action: Action,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Action {
     Register,
     Execute(Op),
@@ -102,6 +114,7 @@ impl Wire for Message {
         match self {
             Self::Raft(message) => message.kind(),
             Self::Request(_) | Self::ForwardedRequest { .. } => Kind::Request,
+            Self::Reply(..) if REPLIES_ARE_REQUESTS.is_active() => Kind::Request,
             Self::Reply(..) | Self::ForwardedReply { .. } => Kind::Reply,
         }
     }
@@ -115,7 +128,7 @@ impl<V: Variant> Lab3 for Lab<V> {
     type Clerk = Clerk;
 
     fn server(cx: &mut Cx<'_>, servers: &[NodeId], config: &Config) -> Server {
-        Server::boot(cx, servers, config, V::FORWARDS)
+        Server::boot::<V>(cx, servers, config)
     }
 
     fn clerk(cx: &mut Cx<'_>, servers: &[NodeId]) -> Clerk {

@@ -5,11 +5,19 @@
 //! 2. `Shard`: the old owner sends it, once it has applied the configuration.
 //! 3. `Delete`: the new owner has committed the shard, and serves it.
 //! 4. `Deleted`: the old owner has committed the deletion. The new owner commits the move's end.
+//!
+//! The variant that *pushes* differs in these ways:
+//!
+//! - The old owner sends `Push` to all servers of the new owner, which doesn't pull.
+//! - A group has one table of sessions, and sends all of it with each shard.
+//! - A leader proposes every request, even for a shard that it doesn't serve.
+//! - A server doesn't show its shards to the monitors.
 
 mod clerk;
 mod group;
 mod master;
 pub mod mistakes;
+pub mod push_mistakes;
 mod state;
 
 use crate::lab4a::{self, RequestId};
@@ -23,9 +31,9 @@ use master::{Master, MasterClerk};
 use serde::{Deserialize, Serialize};
 use state::{Data, Move};
 
-/// Returns the scenarios of lab 4B for this solution.
-pub fn catalogue() -> Catalogue {
-    Catalogue::of_shards::<Lab>()
+/// Returns the scenarios of lab 4B for a variant.
+pub fn catalogue<const PUSHES: bool>() -> Catalogue {
+    Catalogue::of_shards::<Lab<PUSHES>>()
 }
 
 type Cx<'a> = Context<'a, Message>;
@@ -42,6 +50,8 @@ enum Message {
     Deleted(Move),
     /// The server doesn't lead, or isn't at this step of the move.
     Refused(Move),
+    /// Like `Shard`, but a request.
+    Push(Move, Data),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -56,15 +66,15 @@ impl Wire for Message {
         match self {
             Self::Raft(message) => message.kind(),
             Self::Master(message) => message.kind(),
-            Self::Request(..) | Self::Pull(_) | Self::Delete(_) => Kind::Request,
+            Self::Request(..) | Self::Pull(_) | Self::Delete(_) | Self::Push(..) => Kind::Request,
             Self::Reply(..) | Self::Shard(..) | Self::Deleted(_) | Self::Refused(_) => Kind::Reply,
         }
     }
 }
 
-struct Lab;
+struct Lab<const PUSHES: bool>;
 
-impl Lab4B for Lab {
+impl<const PUSHES: bool> Lab4B for Lab<PUSHES> {
     type Message = Message;
     type Master = Master;
     type MasterClerk = MasterClerk;
@@ -80,7 +90,7 @@ impl Lab4B for Lab {
     }
 
     fn group(cx: &mut Cx<'_>, info: &GroupInfo<'_>, config: &Config) -> Group {
-        Group::boot(cx, info, config)
+        Group::boot(cx, info, config, PUSHES)
     }
 
     fn clerk(cx: &mut Cx<'_>, masters: &[NodeId]) -> Clerk {

@@ -1,6 +1,7 @@
 //! Solutions of the labs that are unlike the reference. They test the scenarios: each solution
 //! must pass as it is, and fail with a harmful [`Mistake`].
 
+pub mod harmless;
 pub mod lab3;
 pub mod lab3_single;
 pub mod lab4a;
@@ -38,7 +39,7 @@ pub const DESIGNS: &[Design] = &[
     Design {
         name: "lab4b",
         lab: "lab4b",
-        catalogue: lab4b::catalogue,
+        catalogue: lab4b::catalogue::<false>,
         mistakes: lab4b::mistakes::ALL,
     },
     Design { name: "rsm", lab: "rsm", catalogue: rsm::catalogue, mistakes: rsm::mistakes::ALL },
@@ -71,5 +72,17 @@ pub const DESIGNS: &[Design] = &[
         lab: "lab3",
         catalogue: lab3_single::catalogue::<lab3_single::Random>,
         mistakes: &[],
+    },
+    Design {
+        name: "lab3_cache",
+        lab: "lab3",
+        catalogue: lab3_single::catalogue::<lab3_single::Cache>,
+        mistakes: lab3_single::cache_mistakes::ALL,
+    },
+    Design {
+        name: "lab4b_push",
+        lab: "lab4b",
+        catalogue: lab4b::catalogue::<true>,
+        mistakes: lab4b::push_mistakes::ALL,
     },
 ];

@@ -1,11 +1,14 @@
 //! Each solution passes, each mistake is caught, and the tools explain the mistakes.
 
+#[path = "trials/scripts.rs"]
+mod scripts;
 #[path = "trials/verdicts.rs"]
 mod verdicts;
 
 use designs::DESIGNS;
 use designs::mistake::Mistake;
 use designs::trial::{Runs, Trial};
+use scripts::WITHOUT_TRIAL;
 use std::fs;
 use std::process::Command;
 use support::deadline;
@@ -39,6 +42,9 @@ fn output_of(command: &mut Command) -> (i32, String) {
 fn each_solution_passes_and_each_mistake_fails_on_most_seeds() {
     for design in DESIGNS {
         let trial = Trial::new(design).unwrap();
+        if WITHOUT_TRIAL.contains(&design.name) {
+            continue;
+        }
         for mistake in design.mistakes {
             let least = if RARELY_HARMFUL.contains(&mistake.name) { 5 } else { 9 };
             let seeds = trial.catches(mistake, 0..10, runs_for(mistake), least).len();
@@ -50,7 +56,7 @@ fn each_solution_passes_and_each_mistake_fails_on_most_seeds() {
 #[test]
 fn the_adversary_alone_catches_nine_in_ten_mistakes() {
     let (mut all, mut missed) = (0, Vec::new());
-    for design in DESIGNS {
+    for design in DESIGNS.iter().filter(|it| !WITHOUT_TRIAL.contains(&it.name)) {
         let trial = Trial::of_adversary(design);
         for mistake in design.mistakes {
             all += 1;

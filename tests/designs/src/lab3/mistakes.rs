@@ -37,7 +37,7 @@ pub(super) const MISSING_KEY_WITHOUT_LOG: Mistake = Mistake {
     source: "docs/labs/lab3.md",
 };
 
-pub(super) const SNAPSHOT_CONFIRMS_WAITERS: Mistake = Mistake {
+pub(crate) const SNAPSHOT_CONFIRMS_WAITERS: Mistake = Mistake {
     name: "kv_snapshot_confirms_waiters",
     about: "A deposed leader confirms the requests whose index a received snapshot covers.",
     source: "docs/labs/lab3.md",

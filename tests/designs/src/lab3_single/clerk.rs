@@ -1,14 +1,19 @@
 //! A clerk that asks one server at a time.
 
+use super::cache_mistakes::{
+    ACCEPTS_OLD_REPLIES, NO_TIMEOUT, RENUMBERS_RETRIES, SAME_ID, SKIPS_LAST_SERVER,
+    TIMEOUT_IS_SUCCESS,
+};
 use super::mistakes::SUCCESS_AFTER_100_TRIES;
 use super::{Action, Cx, Message, Reply, Request, RequestId, Variant};
+use crate::harmless::WAITS_LONG;
 use lab::KvClerk;
 use lab::kvraft::kv::Op;
 use lab::labrpc::{Instant, NodeId, Process};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_millis(300);
-const TIMEOUT_BEFORE_RANDOM: Duration = Duration::from_millis(500);
+const LONG_TIMEOUT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(50);
 
 enum Timer {
@@ -37,7 +42,10 @@ impl Clerk {
             servers: servers.to_vec(),
             retries_at_random: V::RETRIES_AT_RANDOM,
             must_register: V::REGISTERS,
-            id: RequestId { client: cx.rng.next_u64(), seq: 0 },
+            id: RequestId {
+                client: if SAME_ID.is_active() { 7 } else { cx.rng.next_u64() },
+                seq: 0,
+            },
             current: 0,
             op: None,
             tries: 0,
@@ -54,12 +62,17 @@ impl Clerk {
         let action = if self.must_register { Action::Register } else { Action::Execute(op) };
         cx.send(self.servers[self.current], Message::Request(Request { id: self.id, action }));
         self.tries += 1;
-        let timeout = if self.retries_at_random { TIMEOUT_BEFORE_RANDOM } else { TIMEOUT };
+        let waits_long = self.retries_at_random || WAITS_LONG.is_active();
+        let timeout = if waits_long { LONG_TIMEOUT } else { TIMEOUT };
         self.timer = Timer::Timeout(cx.now + timeout);
     }
 
     fn send_to_next(&mut self, cx: &mut Cx<'_>) {
-        self.current = (self.current + 1) % self.servers.len();
+        let known = self.servers.len() - usize::from(SKIPS_LAST_SERVER.is_active());
+        self.current = (self.current + 1) % known;
+        if RENUMBERS_RETRIES.is_active() {
+            self.id.seq += 1;
+        }
         self.send(cx);
     }
 
@@ -112,7 +125,7 @@ impl Process for Clerk {
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         let Message::Reply(id, reply) = message else { return };
         let Some(server) = self.servers.iter().position(|server| *server == from) else { return };
-        if id == self.id && self.op.is_some() {
+        if (id == self.id || ACCEPTS_OLD_REPLIES.is_active()) && self.op.is_some() {
             self.on_reply(cx, server, reply);
         }
     }
@@ -120,6 +133,7 @@ impl Process for Clerk {
     fn on_wakeup(&mut self, cx: &mut Cx<'_>) {
         match self.timer {
             Timer::Off => {}
+            Timer::Timeout(_) if TIMEOUT_IS_SUCCESS.is_active() => self.finish(String::new()),
             Timer::Timeout(_) if self.retries_at_random => {
                 self.current = cx.rng.below(self.servers.len() as u64) as usize;
                 self.send(cx);
@@ -131,6 +145,7 @@ impl Process for Clerk {
     fn next_wakeup(&self) -> Option<Instant> {
         match self.timer {
             Timer::Off => None,
+            Timer::Timeout(_) if NO_TIMEOUT.is_active() => None,
             Timer::Timeout(end) | Timer::Pause(end) => Some(end),
         }
     }

@@ -1,10 +1,17 @@
 //! A server whose log has an entry for each request.
 
+use super::cache_mistakes::{
+    FOLLOWERS_READ, LEADER_READS_ALONE, MATCHES_CLERKS, MATCHES_NUMBERS, MATCHES_OPERATIONS,
+    NEVER_SNAPSHOTS, ONLY_LEADER_SNAPSHOTS, REPLIES_BEFORE_COMMIT, SAVES_NEXT_VALUE,
+    SNAPSHOT_INDEX_TOO_HIGH, TRUSTS_INDEX,
+};
 use super::mistakes::{
     GET_TRUSTS_INDEX, JOINS_WITH_COMMAS, LEADER_TRUSTS_INDEX, LEASE_FROM_COMMIT, PROPOSES_ONCE,
 };
 use super::store::Store;
-use super::{Action, Cx, Message, Reply, Request, RequestId};
+use super::{Action, Cx, Message, Reply, Request, RequestId, Variant};
+use crate::harmless::{HIDES_RAFT, SNAPSHOT_INDEX_TOO_LOW};
+use crate::lab3::mistakes::SNAPSHOT_CONFIRMS_WAITERS;
 use lab::kvraft::kv::Op;
 use lab::kvraft::rsm::Config;
 use lab::labrpc::{Instant, NodeId, Process};
@@ -50,10 +57,28 @@ struct Waiter {
     deadline: Instant,
 }
 
+impl Waiter {
+    /// Returns whether the entry at the waiter's index has its request.
+    fn awaits(&self, entry: &Request) -> bool {
+        let Request { id, action } = &self.request;
+        if MATCHES_CLERKS.is_active() {
+            id.client == entry.id.client
+        } else if MATCHES_NUMBERS.is_active() {
+            id.seq == entry.id.seq
+        } else if MATCHES_OPERATIONS.is_active() {
+            *action == entry.action
+        } else {
+            *id == entry.id
+        }
+    }
+}
+
 pub(super) struct Server {
     raft: RecordingRaft<Raft>,
     max_raft_state: Option<usize>,
     forwards: bool,
+    caches_replies: bool,
+    is_booting: bool,
     store: Store,
     waiting: BTreeMap<Index, Waiter>,
     /// The last term that this server has led.
@@ -65,13 +90,15 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub fn boot(cx: &mut Cx<'_>, servers: &[NodeId], config: &Config, forwards: bool) -> Self {
+    pub fn boot<V: Variant>(cx: &mut Cx<'_>, servers: &[NodeId], config: &Config) -> Self {
         let raft =
             cx.within(Message::Raft, |cx| RecordingRaft::boot(cx, servers, config.raft.clone()));
         let mut server = Self {
             raft,
             max_raft_state: config.max_raft_state,
-            forwards,
+            forwards: V::FORWARDS,
+            caches_replies: V::CACHES_REPLIES,
+            is_booting: true,
             store: Store::default(),
             waiting: BTreeMap::new(),
             led: None,
@@ -79,6 +106,7 @@ impl Server {
             proposed: BTreeSet::new(),
         };
         server.advance(cx);
+        server.is_booting = false;
         server
     }
 
@@ -100,6 +128,10 @@ impl Server {
                 if PROPOSES_ONCE.is_active() {
                     self.proposed.insert(request.id);
                 }
+                let is_get = matches!(request.action, Action::Execute(Op::Get { .. }));
+                if REPLIES_BEFORE_COMMIT.is_active() && !is_get {
+                    route.send(cx, request.id, Reply::Done(String::new()));
+                }
                 let deadline = cx.now + WAIT;
                 self.waiting.insert(entry.index, Waiter { route, request, deadline });
             }
@@ -111,13 +143,20 @@ impl Server {
         }
     }
 
-    /// Returns `None` unless a mistake is active.
+    /// Returns a cached reply, or one that a mistake gives.
     fn reply_without_log(&self, now: Instant, Request { id, action }: &Request) -> Option<Reply> {
-        if !self.is_leader() {
+        if self.caches_replies
+            && !MATCHES_CLERKS.is_active()
+            && let Some(reply) = self.store.cached_reply(*id)
+        {
+            return Some(Reply::Done(reply));
+        }
+        if !self.is_leader() && !FOLLOWERS_READ.is_active() {
             return None;
         }
+        let has_lease = self.lease_end.is_some_and(|end| now < end);
         if let Action::Execute(Op::Get { key }) = action
-            && self.lease_end.is_some_and(|end| now < end)
+            && (has_lease || LEADER_READS_ALONE.is_active() || FOLLOWERS_READ.is_active())
         {
             return Some(Reply::Done(self.store.get(key)));
         }
@@ -130,7 +169,7 @@ impl Server {
     /// Ends each step: begins a new leader's term, and applies the committed entries.
     fn advance(&mut self, cx: &mut Cx<'_>) {
         let status = self.raft.status();
-        if status.is_leader && self.led != Some(status.term) {
+        if status.is_leader && self.led != Some(status.term) && !HIDES_RAFT.is_active() {
             self.led = Some(status.term);
             self.lease_end = None;
             self.propose(cx, &Command::Noop).expect("this server leads");
@@ -139,13 +178,19 @@ impl Server {
             match applied {
                 Applied::Command { id: entry, command } => {
                     let command = labgob::decode(command).expect("the log has only commands");
+                    let before = self.needs_snapshot(cx).then(|| self.store.clone());
                     self.apply(cx, entry.index, command);
-                    self.maybe_snapshot(cx, entry.index);
+                    if let Some(before) = before {
+                        self.snapshot(cx, entry.index, &before);
+                    }
                 }
                 Applied::Snapshot { last, state } => {
-                    self.store = labgob::decode(state).expect("a snapshot is a store");
+                    self.store.load(state, self.is_booting);
                     self.proposed.clear();
-                    self.refuse_waiters(cx, |index, _| index <= last.index);
+                    let confirms = SNAPSHOT_CONFIRMS_WAITERS.is_active();
+                    let reply =
+                        if confirms { Reply::Done(String::new()) } else { Reply::TryAnother };
+                    self.end_waits(cx, &reply, |index, _| index <= last.index);
                 }
             }
         }
@@ -156,17 +201,24 @@ impl Server {
         if LEASE_FROM_COMMIT.is_active() && is_leader {
             self.lease_end = Some(cx.now + LEASE);
         }
-        let mut applied = None;
-        if let Command::Client(Request { id, action }) = command {
-            applied = Some(id);
-            self.proposed.remove(&id);
-            if let Action::Execute(op) = action {
-                self.store.apply(id, op, is_leader);
+        let waiter = self.waiting.remove(&index);
+        let mut is_done =
+            TRUSTS_INDEX.is_active() || (LEADER_TRUSTS_INDEX.is_active() && is_leader);
+        let mut result = String::new();
+        if let Command::Client(entry) = command {
+            is_done |= waiter.as_ref().is_some_and(|waiter| waiter.awaits(&entry));
+            self.proposed.remove(&entry.id);
+            match entry.action {
+                Action::Execute(op) if self.caches_replies => {
+                    result = self.store.apply_and_cache(entry.id, op);
+                }
+                Action::Execute(op) => self.store.apply(entry.id, op, is_leader),
+                Action::Register => {}
             }
         }
-        let Some(Waiter { route, request, .. }) = self.waiting.remove(&index) else { return };
-        let is_done = applied == Some(request.id) || (LEADER_TRUSTS_INDEX.is_active() && is_leader);
+        let Some(Waiter { route, request, .. }) = waiter else { return };
         let reply = match request.action {
+            Action::Execute(_) if is_done && self.caches_replies => Reply::Done(result),
             Action::Execute(Op::Get { key }) if is_done || GET_TRUSTS_INDEX.is_active() => {
                 Reply::Done(self.store.get(&key))
             }
@@ -177,20 +229,37 @@ impl Server {
         route.send(cx, request.id, reply);
     }
 
-    fn refuse_waiters(&mut self, cx: &mut Cx<'_>, is_over: impl Fn(Index, &Waiter) -> bool) {
+    fn end_waits(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply: &Reply,
+        is_over: impl Fn(Index, &Waiter) -> bool,
+    ) {
         for (index, waiter) in &self.waiting {
             if is_over(*index, waiter) {
-                waiter.route.send(cx, waiter.request.id, Reply::TryAnother);
+                waiter.route.send(cx, waiter.request.id, reply.clone());
             }
         }
         self.waiting.retain(|index, waiter| !is_over(*index, waiter));
     }
 
-    fn maybe_snapshot(&mut self, cx: &mut Cx<'_>, applied: Index) {
-        if self.max_raft_state.is_some_and(|limit| cx.disk.raft_state_bytes() > limit / 10 * 9) {
-            let state = labgob::encode(&self.store);
-            cx.within(Message::Raft, |cx| self.raft.snapshot(cx, applied, &state));
+    fn needs_snapshot(&self, cx: &Cx<'_>) -> bool {
+        if NEVER_SNAPSHOTS.is_active() || (ONLY_LEADER_SNAPSHOTS.is_active() && !self.is_leader()) {
+            return false;
         }
+        self.max_raft_state.is_some_and(|limit| cx.disk.raft_state_bytes() > limit / 10 * 9)
+    }
+
+    fn snapshot(&mut self, cx: &mut Cx<'_>, applied: Index, before: &Store) {
+        let index = if SNAPSHOT_INDEX_TOO_HIGH.is_active() {
+            applied.next()
+        } else if SNAPSHOT_INDEX_TOO_LOW.is_active() || SAVES_NEXT_VALUE.is_active() {
+            applied.prev()
+        } else {
+            applied
+        };
+        let state = self.store.save(before);
+        cx.within(Message::Raft, |cx| self.raft.snapshot(cx, index, &state));
     }
 }
 
@@ -234,7 +303,7 @@ impl Process for Server {
         if self.raft.next_wakeup().is_some_and(|time| time <= now) {
             cx.within(Message::Raft, |cx| self.raft.on_wakeup(cx));
         }
-        self.refuse_waiters(cx, |_, waiter| waiter.deadline <= now);
+        self.end_waits(cx, &Reply::TryAnother, |_, waiter| waiter.deadline <= now);
         self.advance(cx);
     }
 
@@ -250,7 +319,7 @@ impl LabServer for Server {
     }
 
     fn replica(&self) -> Option<&dyn lab::Replica> {
-        Some(&self.raft)
+        if HIDES_RAFT.is_active() { None } else { Some(&self.raft) }
     }
 
     fn describe(&self, command: &[u8]) -> Option<String> {

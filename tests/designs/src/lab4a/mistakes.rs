@@ -37,7 +37,7 @@ pub(super) const MASTER_FORGETS_HOLDERS: Mistake = Mistake {
     source: "docs/labs/lab4a.md",
 };
 
-pub(super) const MASTER_SKIPS_ONLY_LAST: Mistake = Mistake {
+pub(crate) const MASTER_SKIPS_ONLY_LAST: Mistake = Mistake {
     name: "master_skips_only_last",
     about: "skips a repeat of a clerk's last request, but executes an older request again",
     source: "github.com/Lucius-THU/6.5840 at 0820ab2c, src/shardctrler/server.go, applier",

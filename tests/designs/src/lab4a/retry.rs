@@ -1,10 +1,16 @@
 //! Decides when a request is sent again, and to which server.
 
+use crate::harmless::WAITS_LONG;
 use lab::labrpc::{Instant, NodeId};
 use std::time::Duration;
 
-const TIMEOUT: Duration = Duration::from_millis(300);
-const PAUSE: Duration = Duration::from_millis(50);
+fn timeout() -> Duration {
+    Duration::from_millis(if WAITS_LONG.is_active() { 500 } else { 300 })
+}
+
+fn pause() -> Duration {
+    Duration::from_millis(if WAITS_LONG.is_active() { 100 } else { 50 })
+}
 
 /// Tries the servers of a cluster in turn.
 pub struct Retry {
@@ -39,7 +45,7 @@ impl Retry {
         }
         self.attempts += 1;
         self.awaits_reply = true;
-        self.due = Some(now + TIMEOUT);
+        self.due = Some(now + timeout());
         Some(self.servers[self.current])
     }
 
@@ -53,7 +59,7 @@ impl Retry {
         if self.awaits_reply && from == self.servers[self.current] {
             self.awaits_reply = false;
             self.current = (self.current + 1) % self.servers.len();
-            self.due = Some(if self.ends_round() { now + PAUSE } else { now });
+            self.due = Some(if self.ends_round() { now + pause() } else { now });
         }
     }
 

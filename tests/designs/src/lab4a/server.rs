@@ -6,6 +6,7 @@ use super::mistakes::{
 };
 use super::state::State;
 use super::{Cx, Message, RequestId};
+use crate::lab4b::push_mistakes::MASTER_TRUSTS_INDEX;
 use lab::kvraft::rsm::Config;
 use lab::labrpc::{Instant, NodeId, Process};
 use lab::raft::{Applied, Consensus, Index, LogId, Raft, Term};
@@ -26,7 +27,7 @@ pub(crate) struct Server {
     applied: LogId,
     /// The last term that this server has led.
     led: Option<Term>,
-    waiting: BTreeMap<Index, (NodeId, RequestId)>,
+    waiting: BTreeMap<Index, (NodeId, RequestId, Op)>,
 }
 
 impl Server {
@@ -60,8 +61,8 @@ impl Server {
             && let Some(reply) = self.state.reply_to_repeat(id)
         {
             cx.send(clerk, Message::Done(id, reply));
-        } else if let Some(entry) = self.propose(cx, &Command::Client(id, op)) {
-            self.waiting.insert(entry.index, (clerk, id));
+        } else if let Some(entry) = self.propose(cx, &Command::Client(id, op.clone())) {
+            self.waiting.insert(entry.index, (clerk, id, op));
         } else {
             cx.send(clerk, Message::NotLeader(id));
         }
@@ -84,9 +85,10 @@ impl Server {
             let command = labgob::decode(command).expect("the log has only commands");
             let Command::Client(id, op) = command else { continue };
             let reply = self.state.apply(id, &op);
-            if let Some((clerk, awaited)) = waiter
-                && (is_same(awaited, id) || trusts_index)
-            {
+            let Some((clerk, awaited, asked)) = waiter else { continue };
+            // A reply of the wrong kind would give `MASTER_TRUSTS_INDEX` away at once.
+            let fits = matches!(asked, Op::Query { .. }) == matches!(op, Op::Query { .. });
+            if is_same(awaited, id) || trusts_index || (MASTER_TRUSTS_INDEX.is_active() && fits) {
                 cx.send(clerk, Message::Done(awaited, reply));
             }
         }

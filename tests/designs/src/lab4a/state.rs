@@ -5,6 +5,7 @@ use super::mistakes::{
     MASTER_DEALS_ANEW, MASTER_FORGETS_HOLDERS, MASTER_MAP_ORDER, MASTER_NEVER_UNCHANGED,
     MASTER_QUERY_WRAPS, MASTER_REPEATED_QUERY_EMPTY, MASTER_REPEATS, MASTER_SKIPS_ONLY_LAST,
 };
+use crate::lab4b::push_mistakes::MASTER_REPEATS_MOVES;
 use lab::kvraft::rsm::{ClientId, Seq};
 use lab::labrpc::NodeId;
 use lab::shardmaster::{Config, ConfigNum, Gid, Op, Problem, Reply};
@@ -48,7 +49,9 @@ impl State {
             return reply;
         }
         let reply = self.execute(op).unwrap_or_else(Reply::Invalid);
-        self.sessions.insert(id.client, (id.seq, reply.clone()));
+        if !(MASTER_REPEATS_MOVES.is_active() && matches!(op, Op::Move { .. })) {
+            self.sessions.insert(id.client, (id.seq, reply.clone()));
+        }
         reply
     }
 

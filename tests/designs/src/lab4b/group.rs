@@ -5,8 +5,12 @@ use super::mistakes::{
     APPEND_AS_PUT, CONFIRM_BEFORE_COMMIT, CONFIRM_ONCE, DELETE_AFTER_TIMEOUT, DELETE_OLD_CONFIG,
     MISSING_KEY_WITHOUT_LOG, NO_NOOP, READ_WITHOUT_LOG, REPLIES_BY_INDEX,
 };
+use super::push_mistakes::{
+    MATCHES_CLERKS, MATCHES_NUMBERS, MATCHES_OPERATIONS, SNAPSHOT_CONFIRMS_WAITERS,
+};
 use super::state::{Command, Data, Move, State, Status};
 use super::{Cx, Message, Reply};
+use crate::harmless::{HIDES_RAFT, WAITS_LONG};
 use crate::lab4a::{RequestId, retry::Retry};
 use lab::kvraft::kv::Op;
 use lab::kvraft::rsm::Config;
@@ -15,6 +19,7 @@ use lab::raft::{Applied, Consensus, Index, LogId, Raft, Term};
 use lab::shardmaster::ConfigNum;
 use lab::{GroupInfo, GroupStatus, LabServer, RecordingRaft, labgob};
 use std::collections::BTreeMap;
+use std::mem;
 use std::time::Duration;
 
 const QUERY_INTERVAL: Duration = Duration::from_millis(100);
@@ -28,6 +33,7 @@ struct Leader {
     num: ConfigNum,
     since: Instant,
     next_tick: Instant,
+    next_push: Instant,
     has_queried: bool,
     /// The requests to old owners, each with the status that it ends.
     calls: BTreeMap<Move, (Status, Retry)>,
@@ -37,13 +43,27 @@ struct Leader {
 struct Waiter {
     clerk: NodeId,
     id: RequestId,
+    op: Op,
     term: Term,
+}
+
+impl Waiter {
+    /// Returns whether the entry at the waiter's index has its request.
+    fn awaits(&self, term: Term, command: &Command) -> bool {
+        match command {
+            Command::Client(id, _) if MATCHES_CLERKS.is_active() => id.client == self.id.client,
+            Command::Client(id, _) if MATCHES_NUMBERS.is_active() => id.seq == self.id.seq,
+            Command::Client(_, op) if MATCHES_OPERATIONS.is_active() => *op == self.op,
+            _ => term == self.term || REPLIES_BY_INDEX.is_active(),
+        }
+    }
 }
 
 pub(super) struct Group {
     raft: RecordingRaft<Raft>,
     master: MasterClerk,
     max_raft_state: Option<usize>,
+    pushes: bool,
     state: State,
     applied: LogId,
     snapshot: LogId,
@@ -54,14 +74,15 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub fn boot(cx: &mut Cx<'_>, info: &GroupInfo<'_>, config: &Config) -> Self {
+    pub fn boot(cx: &mut Cx<'_>, info: &GroupInfo<'_>, config: &Config, pushes: bool) -> Self {
         let raft = cx
             .within(Message::Raft, |cx| RecordingRaft::boot(cx, info.servers, config.raft.clone()));
         let mut server = Self {
             raft,
             master: MasterClerk::new(cx, info.masters),
             max_raft_state: config.max_raft_state,
-            state: State::new(info.gid, info.shards),
+            pushes,
+            state: State::new(info.gid, info.shards, pushes),
             applied: LogId::BEFORE_FIRST,
             snapshot: LogId::BEFORE_FIRST,
             leader: None,
@@ -74,7 +95,8 @@ impl Group {
 
     /// Proposes a command if this server leads and the command can take effect.
     fn propose(&mut self, cx: &mut Cx<'_>, command: &Command) -> Option<LogId> {
-        if !self.state.accepts(command) {
+        // `on_request` decides about a clerk's request.
+        if !matches!(command, Command::Client(..)) && !self.state.accepts(command) {
             return None;
         }
         cx.within(Message::Raft, |cx| self.raft.propose(cx, &labgob::encode(command))).ok()
@@ -84,7 +106,7 @@ impl Group {
         if !self.is_leader() {
             return cx.send(clerk, Message::Reply(id, Reply::NotLeader));
         }
-        if !self.state.serves(op.key()) {
+        if !self.pushes && !self.state.serves(op.key()) {
             return cx.send(clerk, Message::Reply(id, Reply::WrongGroup));
         }
         let is_ready = self.applied.term == self.raft.status().term;
@@ -99,8 +121,8 @@ impl Group {
             }
             op => op,
         };
-        if let Some(LogId { term, index }) = self.propose(cx, &Command::Client(id, op)) {
-            self.waiting.insert(index, Waiter { clerk, id, term });
+        if let Some(LogId { term, index }) = self.propose(cx, &Command::Client(id, op.clone())) {
+            self.waiting.insert(index, Waiter { clerk, id, op, term });
         }
     }
 
@@ -176,20 +198,26 @@ impl Group {
             match applied {
                 Applied::Command { id: entry, command } => {
                     let command = labgob::decode(command).expect("the log has only commands");
+                    let waiter = self.waiting.remove(&entry.index);
+                    let waiter = waiter.filter(|waiter| waiter.awaits(entry.term, &command));
                     let reply = self.state.apply(command);
                     self.applied = entry;
-                    if let Some(waiter) = self.waiting.remove(&entry.index)
-                        && (waiter.term == entry.term || REPLIES_BY_INDEX.is_active())
-                    {
+                    if let Some(waiter) = waiter {
                         cx.send(waiter.clerk, Message::Reply(waiter.id, reply));
                     }
                 }
                 Applied::Snapshot { last, state } => {
-                    self.state = labgob::decode(state).expect("a snapshot is a state");
+                    let state = labgob::decode(state).expect("a snapshot is a state");
+                    self.state.load(state, self.applied == LogId::BEFORE_FIRST);
                     self.applied = last;
                     self.snapshot = last;
-                    self.state.forget_unsaved();
-                    self.waiting.retain(|index, _| *index > last.index);
+                    let later = self.waiting.split_off(&last.index.next());
+                    let covered = mem::replace(&mut self.waiting, later);
+                    if SNAPSHOT_CONFIRMS_WAITERS.is_active() {
+                        for Waiter { clerk, id, .. } in covered.into_values() {
+                            cx.send(clerk, Message::Reply(id, Reply::Done(String::new())));
+                        }
+                    }
                 }
             }
         }
@@ -219,6 +247,7 @@ impl Group {
             num,
             since: cx.now,
             next_tick: cx.now,
+            next_push: cx.now,
             has_queried: false,
             calls: BTreeMap::new(),
         });
@@ -238,14 +267,34 @@ impl Group {
         for shard in self.state.config.all_shards() {
             self.maybe_call(cx, &mut leader, Move { shard, num });
         }
+        if self.pushes && leader.next_push <= cx.now {
+            let ticks = if WAITS_LONG.is_active() { 5 } else { 1 };
+            leader.next_push = cx.now + ticks * QUERY_INTERVAL;
+            self.push(cx);
+        }
         self.leader = Some(leader);
+    }
+
+    /// Sends each leaving shard to all servers of its new owner.
+    fn push(&self, cx: &mut Cx<'_>) {
+        let config = &self.state.config;
+        for shard in config.all_shards() {
+            if self.state.status(shard) == Status::Leaving
+                && let Some(owner) = config.owner(shard)
+            {
+                let transfer = self.state.current_move(shard);
+                for &server in &config.groups[&owner] {
+                    cx.send(server, Message::Push(transfer, self.state.export(shard)));
+                }
+            }
+        }
     }
 
     /// Sends the next request of a move to the old owner, if one is due.
     fn maybe_call(&mut self, cx: &mut Cx<'_>, leader: &mut Leader, transfer: Move) {
         let status = self.state.status(transfer.shard);
         let request = match status {
-            Status::Pulling => Message::Pull(transfer),
+            Status::Pulling if !self.pushes => Message::Pull(transfer),
             Status::Confirming => Message::Delete(transfer),
             _ => {
                 leader.calls.remove(&transfer);
@@ -288,7 +337,9 @@ impl Process for Group {
             }
             Message::Request(id, op) => self.on_request(cx, from, id, op),
             Message::Pull(transfer) => self.on_pull(cx, from, transfer),
-            Message::Shard(transfer, data) => self.on_shard(cx, from, transfer, data),
+            Message::Shard(transfer, data) | Message::Push(transfer, data) => {
+                self.on_shard(cx, from, transfer, data);
+            }
             Message::Delete(transfer) => self.on_delete(cx, from, transfer),
             Message::Deleted(transfer) => self.on_deleted(cx, from, transfer),
             Message::Refused(transfer) => {
@@ -324,7 +375,7 @@ impl LabServer for Group {
     }
 
     fn replica(&self) -> Option<&dyn lab::Replica> {
-        Some(&self.raft)
+        if HIDES_RAFT.is_active() { None } else { Some(&self.raft) }
     }
 
     fn describe(&self, command: &[u8]) -> Option<String> {
@@ -332,6 +383,6 @@ impl LabServer for Group {
     }
 
     fn group_status(&self) -> Option<GroupStatus<'_>> {
-        Some(self.state.group_status(self.applied.index.get()))
+        (!self.pushes).then(|| self.state.group_status(self.applied.index.get()))
     }
 }

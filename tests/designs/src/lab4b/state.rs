@@ -7,6 +7,11 @@ use super::mistakes::{
     SERVE_AFTER_DELETE, SESSIONS_PRUNED, SESSIONS_STAY_BEHIND, SKIPS_ONLY_LAST,
     UNOWNED_STARTS_EMPTY,
 };
+use super::push_mistakes::{
+    IDLE_GROUP_LOADS_NO_TABLE, INSTALLS_NO_AWAITED, INSTALLS_NO_PARKED, KEEPS_OLDER_SESSIONS,
+    KEEPS_OWN_TABLE, KEEPS_SHARDS_THAT_LEFT, PARKS_NO_SESSIONS, REMEMBERS_REFUSALS,
+    SAVES_NO_LEAVING, SHARD_OVERWRITES_SESSIONS,
+};
 use crate::lab4a::RequestId;
 use lab::GroupStatus;
 use lab::kvraft::kv::Op;
@@ -17,6 +22,10 @@ use lab::shardmaster::{Config, ConfigNum, Gid, Shard};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::mem;
+
+/// The last write of each clerk. A repeated get reads again.
+type Sessions = BTreeMap<ClientId, Seq>;
 
 /// A shard, and the configuration that gives it a new owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -29,8 +38,7 @@ pub(super) struct Move {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Data {
     values: BTreeMap<String, String>,
-    /// The last write of each clerk. A repeated get reads again.
-    sessions: BTreeMap<ClientId, Seq>,
+    sessions: Sessions,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -63,6 +71,16 @@ struct Slot {
     data: Data,
 }
 
+impl Slot {
+    fn is_served(&self) -> bool {
+        match self.status {
+            Status::Serving => true,
+            Status::Confirming => !SERVE_AFTER_DELETE.is_active(),
+            _ => false,
+        }
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub(super) struct State {
     gid: Gid,
@@ -70,16 +88,51 @@ pub(super) struct State {
     slots: Vec<Slot>,
     /// The servers of all groups so far. No recent configuration may list a parked shard's holder.
     servers: BTreeMap<Gid, Vec<NodeId>>,
+    /// The sessions of all shards, in the variant that pushes. Otherwise each shard has its own.
+    table: Option<Sessions>,
 }
 
 impl State {
-    pub fn new(gid: Gid, shards: u16) -> Self {
+    pub fn new(gid: Gid, shards: u16, has_table: bool) -> Self {
         let slots = vec![Slot::default(); usize::from(shards)];
-        Self { gid, config: Config::first(shards), slots, servers: BTreeMap::new() }
+        let table = has_table.then(Sessions::new);
+        Self { gid, config: Config::first(shards), slots, servers: BTreeMap::new(), table }
+    }
+
+    /// Loads a snapshot: the server's own at boot, or else the leader's.
+    pub fn load(&mut self, snapshot: Self, is_boot: bool) {
+        let old = mem::replace(self, snapshot);
+        self.forget_unsaved();
+        if !is_boot {
+            self.keep_parts_of(old);
+        } else if IDLE_GROUP_LOADS_NO_TABLE.is_active() && !self.slots.iter().any(Slot::is_served) {
+            self.table = Some(Sessions::new());
+        }
+    }
+
+    /// Restores what a mistake doesn't take from the leader's snapshot.
+    fn keep_parts_of(&mut self, old: Self) {
+        if let (Some(table), Some(old)) = (&mut self.table, old.table) {
+            if KEEPS_OWN_TABLE.is_active() {
+                *table = old;
+            } else if KEEPS_OLDER_SESSIONS.is_active() {
+                table.extend(old);
+            }
+        }
+        for (slot, old) in self.slots.iter_mut().zip(old.slots) {
+            match slot.status {
+                Status::Absent if KEEPS_SHARDS_THAT_LEFT.is_active() && old.is_served() => {
+                    *slot = old;
+                }
+                Status::Pulling if INSTALLS_NO_AWAITED.is_active() => *slot = Slot::default(),
+                Status::Parked if INSTALLS_NO_PARKED.is_active() => *slot = Slot::default(),
+                _ => {}
+            }
+        }
     }
 
     /// Drops from a loaded snapshot what a mistake leaves out of it.
-    pub fn forget_unsaved(&mut self) {
+    fn forget_unsaved(&mut self) {
         if SAVES_ONLY_CURRENT_SERVERS.is_active() {
             self.servers.clone_from(&self.config.groups);
         }
@@ -89,6 +142,7 @@ impl State {
                     slot.status = Status::Serving;
                 }
                 Status::Parked if SAVES_NO_PARKED_DATA.is_active() => slot.data = Data::default(),
+                Status::Leaving if SAVES_NO_LEAVING.is_active() => *slot = Slot::default(),
                 _ => {}
             }
         }
@@ -123,6 +177,9 @@ impl State {
 
     pub fn export(&self, shard: Shard) -> Data {
         let mut data = self.slots[shard.index()].data.clone();
+        if let Some(table) = &self.table {
+            data.sessions.clone_from(table);
+        }
         if SESSIONS_STAY_BEHIND.is_active() {
             data.sessions.clear();
         }
@@ -134,11 +191,7 @@ impl State {
     }
 
     pub fn serves(&self, key: &str) -> bool {
-        match self.slots[self.index_of(key)].status {
-            Status::Serving => true,
-            Status::Confirming => !SERVE_AFTER_DELETE.is_active(),
-            _ => false,
-        }
+        self.slots[self.index_of(key)].is_served()
     }
 
     pub fn get(&self, key: &str) -> String {
@@ -169,6 +222,11 @@ impl State {
 
     pub fn apply(&mut self, command: Command) -> Reply {
         if !self.accepts(&command) {
+            if REMEMBERS_REFUSALS.is_active()
+                && let Command::Client(id, _) = command
+            {
+                self.merge(Sessions::from([(id.client, id.seq)]));
+            }
             return Reply::WrongGroup;
         }
         match command {
@@ -185,7 +243,10 @@ impl State {
                 }
             }
             Command::Configure(next) => self.configure(next),
-            Command::Install(transfer, data) => {
+            Command::Install(transfer, mut data) => {
+                if self.table.is_some() {
+                    self.merge(mem::take(&mut data.sessions));
+                }
                 let slot = &mut self.slots[transfer.shard.index()];
                 slot.status = Status::Confirming;
                 slot.data = data;
@@ -198,10 +259,22 @@ impl State {
         Reply::Done(String::new())
     }
 
+    /// Adds sessions to the group's table.
+    fn merge(&mut self, sessions: Sessions) {
+        let table = self.table.as_mut().expect("the group has one table");
+        for (client, seq) in sessions {
+            let last = table.entry(client).or_default();
+            if seq > *last || SHARD_OVERWRITES_SESSIONS.is_active() {
+                *last = seq;
+            }
+        }
+    }
+
     /// Records a write in its session, and returns the value to change, or `None` for a repeat.
     fn begin_write(&mut self, id: RequestId, key: String) -> Option<&mut String> {
         let index = self.index_of(&key);
-        let last = self.slots[index].data.sessions.get(&id.client).copied().unwrap_or_default();
+        let sessions = self.table.as_ref().unwrap_or(&self.slots[index].data.sessions);
+        let last = sessions.get(&id.client).copied().unwrap_or_default();
         let is_repeat = if SKIPS_ONLY_LAST.is_active() { id.seq == last } else { id.seq <= last };
         if is_repeat {
             return None;
@@ -212,7 +285,7 @@ impl State {
             }
         }
         let data = &mut self.slots[index].data;
-        data.sessions.insert(id.client, id.seq);
+        self.table.as_mut().unwrap_or(&mut data.sessions).insert(id.client, id.seq);
         Some(data.values.entry(key).or_default())
     }
 
@@ -221,7 +294,7 @@ impl State {
         let holders = if UNOWNED_STARTS_EMPTY.is_active() { shards } else { holders };
         for (index, slot) in self.slots.iter_mut().enumerate() {
             slot.source = holders[index];
-            let holds = slot.source == Some(self.gid);
+            let holds = slot.source == Some(self.gid) && slot.status != Status::Absent;
             let owns = next.shards[index] == Some(self.gid);
             let is_wanted = next.shards[index].is_some() || PARKED_AS_LEAVING.is_active();
             slot.status = match (holds, owns) {
@@ -231,6 +304,9 @@ impl State {
                 (true, false) if is_wanted => Status::Leaving,
                 (true, false) => Status::Parked,
             };
+        }
+        if PARKS_NO_SESSIONS.is_active() && next.groups.is_empty() {
+            self.table = Some(Sessions::new());
         }
         self.servers.extend(next.groups.clone());
         self.config = next;

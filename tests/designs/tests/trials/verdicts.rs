@@ -65,6 +65,40 @@ fn a_wrong_reply_comes_before_the_check_of_the_script() {
     );
 }
 
+/// The report shows an operation that fits into no order, the operations that it conflicts with,
+/// and a valid order of the operations before it.
+#[test]
+fn a_violation_of_linearizability_is_explained() {
+    let lines = [
+        "\n  reason:    linearizability: not linearizable (stale read) \
+         in the operations on \"x\"\n",
+        "\n             does not fit into any order:\n               #",
+        "\n             conflicts with:\n               #",
+        "\n             valid order before it",
+    ];
+    says("lab3_cache --mistake kv_trusts_index run paused_leader_3x --seed 0", &lines);
+}
+
+#[test]
+fn a_stale_read_is_not_called_a_missing_append() {
+    says(
+        "lab3_cache --mistake kv_leader_reads_alone run late_replies_3x --seed 0",
+        &["reason:    linearizability: not linearizable (stale read)"],
+    );
+}
+
+#[test]
+fn a_panic_is_reported_with_its_file_and_message() {
+    says(
+        "lab3_cache --mistake kv_panics_at_repeat run many_partitions_one_client_3a --seed 1",
+        &["reason:    panic: ", "store.rs", "was executed before"],
+    );
+    says(
+        "lab3_cache --mistake kv_snapshot_index_too_high run snapshot_size_3b --seed 0",
+        &["reason:    panic: ", "snapshot up to ", " is applied"],
+    );
+}
+
 #[test]
 fn an_unserved_retry_names_one_client() {
     says(
