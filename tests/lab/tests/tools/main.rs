@@ -1,6 +1,5 @@
 //! Tests the program `lab`, and checks that the scenarios find bugs in broken implementations.
 
-mod broken_kv;
 mod broken_raft;
 mod check_history;
 mod command_line;

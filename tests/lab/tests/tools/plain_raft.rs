@@ -1,6 +1,9 @@
 //! The reference Raft in a new type that offers only what [`Consensus`] requires: no view of its state, and no
 //! reads without log entries. Optionally it has a bug.
 
+use crate::run_seeds;
+use kvraft::rsm::Reads;
+use lab::{Catalogue, ReferenceKv};
 use labrpc::{Context, Instant, NodeId, Persister};
 use raft::{Applied, Config, Consensus, Index, LogId, Message, NotLeader, Raft, Status};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -80,5 +83,16 @@ impl<const BUG: u8> Consensus for PlainRaft<BUG> {
 
     fn status(&self) -> Status {
         self.0.status()
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn the_reference_servers_need_no_optional_part_of_a_raft() {
+    for reads in [Reads::Log, Reads::Index] {
+        let catalogue = Catalogue::of_kv::<ReferenceKv<PlainRaft>>().with_reads(reads);
+        for case in catalogue.cases().iter().filter(|case| case.scenario.part.starts_with('3')) {
+            run_seeds(&catalogue, case.name(), [0]).unwrap_or_else(|text| panic!("\n{text}"));
+        }
     }
 }
