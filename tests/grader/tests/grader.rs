@@ -107,7 +107,7 @@ fn secrets_must_be_out_of_reach_of_builds() {
 #[ignore = "takes minutes, because it compiles the code that all submissions share"]
 fn endless_compilation_is_stopped() {
     use grader::lab::Lab;
-    use grader::sandboxed_build::{BuildError, SandboxedBuild};
+    use grader::sandboxed_build::{BuildError, COMPILE_TIME, SandboxedBuild};
     use grader::submission::{Crate, Submission};
     const ENDLESS: &str = "#![allow(long_running_const_eval)]\n\
                            const fn f() -> u8 { loop {} }\npub const X: u8 = f();\n";
@@ -120,7 +120,7 @@ fn endless_compilation_is_stopped() {
     let time = Duration::from_secs(5);
     let began = Stopwatch::now();
     let result = build.build(&submission, Lab::Lab2, "endless", time);
-    assert!(began.elapsed() >= time && began.elapsed() < 12 * time, "{:?}", began.elapsed());
+    assert!((time..COMPILE_TIME).contains(&began.elapsed()), "{:?}", began.elapsed());
     let Err(BuildError::Submission(why)) = result else { panic!("{result:?}") };
     assert!(why[0].contains("compiling took too long"), "{why:?}");
 }

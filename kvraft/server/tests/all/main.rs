@@ -23,3 +23,5 @@ mod scan;
 mod scripts;
 mod server;
 mod text;
+#[cfg(unix)]
+mod wiring;

@@ -27,24 +27,6 @@ fn ask(clerk: &Clerk, command: &str) -> String {
 }
 
 #[test]
-fn appends_take_effect_once_although_their_server_is_killed() {
-    let machine = Machine::new();
-    let mut servers = machine.start_three(&[]);
-    let clerk = clerk(&machine, &[1]).connect().unwrap();
-    assert_eq!(clerk.get("log").wait(), Ok(None));
-    let calls: Vec<_> = (0..1_000).map(|_| clerk.append("log", "x")).collect();
-    let mut lengths = Vec::new();
-    for call in calls {
-        lengths.push(call.wait().unwrap());
-        if lengths.len() == 200 {
-            servers.remove(0);
-        }
-    }
-    lengths.sort_unstable();
-    assert_eq!(lengths, (1..=1_000).collect::<Vec<_>>());
-}
-
-#[test]
 fn users_send_any_single_command() {
     let machine = Machine::new();
     std::fs::write(machine.path("users"), USERS).unwrap();

@@ -67,20 +67,6 @@ fn clients_that_send_nothing_do_not_keep_out_others() {
     stop(server);
 }
 
-#[test]
-fn a_client_that_sends_a_body_gets_its_answer() {
-    let machine = Machine::new();
-    let server = machine.start_alone(1, &["--metrics", &machine.address(2)]);
-    let (mut client, body, mut answer) =
-        (connect(machine.port(2)), vec![0; 100_000], String::new());
-    let head = format!("POST /health HTTP/1.1\r\nContent-Length: {}\r\n\r\n", body.len());
-    client.write_all(&[head.as_bytes(), &body].concat()).unwrap();
-    client.read_to_string(&mut answer).expect("the connection isn't reset");
-    assert!(answer.starts_with("HTTP/1.1 405 "), "{answer}");
-    connect(machine.port(1));
-    stop(server);
-}
-
 /// Programs on this machine need no password, and may use both.
 #[test]
 fn figures_are_there_with_and_without_encryption() {

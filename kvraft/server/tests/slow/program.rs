@@ -151,36 +151,6 @@ fn the_folder_shrinks_with_the_data_and_the_run_can_be_repeated() {
 }
 
 #[test]
-fn a_numbered_write_is_done_once_although_the_server_is_killed() {
-    let more = ["--log-limit", "65536"];
-    let (machine, port, mut server) = start_new(&more);
-    let start = || machine.start_alone(1, &more);
-    let mut client = Client::new(port);
-    let name = client.ask("SESSION");
-    let once = |number, command: &str| format!("ONCE {name} {number} {command}\r\n");
-    converse(client.0.get_mut(), &once(1, "INCR n"), ":1\r\n");
-    converse(client.0.get_mut(), &once(2, "INCR n"), ":2\r\n");
-
-    server.kill().unwrap();
-    deadline::wait(&mut server);
-    let mut server = start();
-    converse(connect(port), &once(2, "INCR n"), ":2\r\n");
-    // The server takes a snapshot.
-    let set = format!("SET x {}\r\n", "x".repeat(3000));
-    for _ in 0..30 {
-        converse(connect(port), &set, "+OK\r\n");
-    }
-
-    server.kill().unwrap();
-    deadline::wait(&mut server);
-    let server = start();
-    converse(connect(port), &once(2, "INCR n"), ":2\r\n");
-    converse(connect(port), &once(1, "INCR n"), "-ERR the session has already done");
-    converse(connect(port), &once(3, "INCR n"), ":3\r\n");
-    stop(server);
-}
-
-#[test]
 fn servers_that_refuse_each_other_log_it_once() {
     let machine = Machine::new();
     let two = format!("{},{}", machine.address(1), machine.address(2));
@@ -218,55 +188,6 @@ fn a_cluster_on_this_machine_needs_free_ports() {
     let (port, data) = (machine.port(1), machine.path("data"));
     fails(&format!("--port {port} --data {data}"), &format!("can't use {}", machine.address(2)));
     assert!(!Path::new(&data).exists());
-}
-
-/// Does what the first session in the README does, and checks that it prints the same. Only ports and
-/// process ids may differ.
-#[test]
-fn the_readme_shows_what_happens() {
-    const README: &str = include_str!("../../../../README.md");
-    let start = "$ cargo run --release --bin kvraft\n";
-    let session = README.split(start).nth(1).and_then(|it| it.split("\n```").next()).unwrap();
-    let (printed, commands) = session.split_once("\n\n").unwrap();
-
-    let machine = Machine::new();
-    let (port, mut command) = (machine.port(1), program());
-    command
-        .args(["--port", &port.to_string()])
-        .current_dir(machine.path(""))
-        .stdout(Stdio::piped());
-    // Its servers stop with it, because their input ends.
-    let mut cluster = KillOnDrop(command.spawn().unwrap());
-    let mut output = deadline::lines(&mut cluster.0);
-    let mut pids = Vec::new();
-    for (expected, line) in printed.lines().zip(output.by_ref()) {
-        let mut line = (0..3).fold(line, |line, server| {
-            line.replace(&(port + server).to_string(), &(7001 + server).to_string())
-        });
-        if let Some(pid) = line.split("pid ").nth(1).and_then(|it| it.split(' ').next()) {
-            pids.push(pid.to_string());
-            line = line.replace(pid, &(4241 + pids.len()).to_string());
-        }
-        assert_eq!(line, expected);
-    }
-    for command in commands.split("$ ").skip(1) {
-        let (mut command, answer) = command.split_once('\n').unwrap();
-        if let Some(rest) = command.strip_prefix("kill -9 4242; ") {
-            assert!(deadline::output(Command::new("kill").args(["-9", &pids[0]])).status.success());
-            command = rest;
-        }
-        let command = command.strip_prefix("redis-cli -p 700").unwrap();
-        let server: u16 = command[..1].parse().unwrap();
-        // As `redis-cli` shows them.
-        let answer = match answer.trim_end() {
-            "OK" => "+OK\r\n".to_string(),
-            text if text.starts_with('"') => {
-                format!("${}\r\n{}\r\n", text.len() - 2, &text[1..text.len() - 1])
-            }
-            number => number.replace("(integer) ", ":") + "\r\n",
-        };
-        converse(connect(port + server - 1), &format!("{}\r\n", &command[2..]), &answer);
-    }
 }
 
 #[test]

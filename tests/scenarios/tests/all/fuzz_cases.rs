@@ -95,7 +95,9 @@ fn a_server_that_cannot_vote_yet_sleeps_between_messages() {
         "faults": ["900ms lose-disk n0", "3400ms restart n0", "4000ms crash n0 after 3 writes"]
     }"#;
     let run = AnyCase::from_json(case).unwrap().runner(&Catalogue::reference()).unwrap();
-    assert_eq!(run(&Options::default()).outcome, Ok(()));
+    let report = run(&Options { count_events: true, ..Options::default() });
+    assert_eq!(report.outcome, Ok(()));
+    assert!(report.events.contains_key("lost its disk"), "{:?}", report.events);
 }
 
 #[test]
