@@ -92,7 +92,7 @@ impl Store {
                 self.values.entry(key).or_default().push_str(&value);
             }
             Op::Put { key, value } | Op::Append { key, value } => {
-                _ = self.values.insert(key, value)
+                _ = self.values.insert(key, value);
             }
         }
         self.sessions.insert(id.client, Session { seq: id.seq, reply: reply.clone() });
