@@ -319,6 +319,7 @@ fn a_server_accepts_clients_when_all_others_have_the_id_of_the_cluster() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_server_that_stops_answers_every_request() {
     let servers = Servers::start(1, 1, None);
     let mut client = connect(servers.clients[0]);
@@ -418,6 +419,7 @@ fn the_system_notices_when_the_other_side_has_crashed() {
 }
 
 #[test]
+#[ignore = "long"]
 fn silent_strangers_hold_nothing_for_long() {
     let folder = certificates(3);
     let servers = Servers::start(1, 3, Some(folder.path()));

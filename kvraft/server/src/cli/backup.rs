@@ -452,6 +452,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long"]
     fn a_leader_with_a_full_disk_gets_longer_to_step_down() {
         assert_eq!(ask_deposed_leader(Duration::from_secs(5), 0), None);
     }

@@ -1,8 +1,6 @@
 //! One quick test with real servers for each kind of wiring: processes, disks, the clerk, HTTP and
 //! groups. `plain_clients` has TLS, and `recorded_replies` has Lua. `../slow` has all other tests.
 
-#![expect(clippy::disallowed_types, reason = "the servers are real")]
-
 use crate::machine::{
     Client, KillOnDrop, Machine, connect, converse, program, start_new, stop, succeeds,
 };

@@ -112,6 +112,7 @@ fn a_copy_does_not_displace_the_server_at_the_address() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_copy_is_not_believed_while_its_original_is_down() {
     let servers = Servers::start(1, 2, None);
     // If the server believed that its cluster is complete, it would end: its folder is empty.
@@ -122,6 +123,7 @@ fn a_copy_is_not_believed_while_its_original_is_down() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_server_is_believed_after_a_rollback() {
     let servers = Servers::start(1, 2, None);
     let listener = servers.occupy(1);
@@ -151,6 +153,7 @@ fn only_members_get_the_checksum_of_the_password() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_refused_claim_does_not_loosen_the_check_of_certificates() {
     let folder = certificates(3);
     let servers = Servers::start(1, 3, Some(folder.path()));

@@ -2,7 +2,7 @@
 
 use harness::run::Options;
 use harness::simulation::EventCounts;
-use labrpc::{Fault, NodeId};
+use labrpc::{Chance, Fault, NodeId};
 use scenarios::catalogue::Catalogue;
 use scenarios::fuzz::{AnyCase, FuzzCase, Subject, System, Topic, events};
 use serde_json::json;
@@ -203,6 +203,10 @@ fn names_are_unique_in_each_system() {
 fn a_clerk_is_not_blamed_for_late_replies() {
     let catalogue = Catalogue::reference();
     for seed in [91_226_272, 91_226_288, 91_226_686, 91_228_405] {
-        run_twice(&catalogue, Subject::Kvsrv(Topic::Replicas), seed);
+        let subject = Subject::Kvsrv(Topic::Replicas);
+        let case = AnyCase::draw(subject, seed).settings;
+        let has_race = case.network.reorder != Chance::NEVER && !case.lasting_faults.is_empty();
+        assert!(has_race, "seed {seed}: {case:?}");
+        run_twice(&catalogue, subject, seed);
     }
 }
