@@ -80,6 +80,7 @@ jobs:
       - run: rustup default stable
       - uses: Swatinem/rust-cache@v2
       - run: cargo test --locked
+      - run: cargo test --locked --test slow
       # Each seed gives the same run as on Linux.
       - run: cargo test --locked --test tools -- --ignored fingerprints
       - run: cargo run --profile suites --locked -p textbook

@@ -120,7 +120,7 @@ fn endless_compilation_is_stopped() {
     let time = Duration::from_secs(5);
     let began = Stopwatch::now();
     let result = build.build(&submission, Lab::Lab2, "endless", time);
-    assert!((time..COMPILE_TIME).contains(&began.elapsed()), "{:?}", began.elapsed());
+    assert!((time..COMPILE_TIME / 3).contains(&began.elapsed()), "{:?}", began.elapsed());
     let Err(BuildError::Submission(why)) = result else { panic!("{result:?}") };
     assert!(why[0].contains("compiling took too long"), "{why:?}");
 }

@@ -2,6 +2,7 @@
 //!
 //! A test that computes or waits for long has `#[ignore = "long"]`, and a random test runs only
 //! some cases. `cargo test -- --include-ignored` runs both kinds in full, and CI does that.
+//! The test programs named `slow` run only with `--test slow`.
 
 use std::ops::Div;
 

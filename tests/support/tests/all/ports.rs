@@ -25,7 +25,7 @@ fn a_port_is_not_free_if_its_port_for_servers_is_in_use() {
     assert!(!is_free(port));
 }
 
-/// `.ci/run` starts these scripts while the tests run.
+/// These scripts may run at the same time as the tests.
 #[test]
 fn scripts_stay_below_the_ports_of_the_tests() {
     const MOST_PORTS_OF_A_SCRIPT: u16 = 32;
