@@ -47,7 +47,7 @@ fn simulations_of_protocols() {
 #[test]
 fn the_faults_of_saved_cases_happen() {
     let mut test = std::process::Command::new(std::env::current_exe().unwrap());
-    let output = test.args(["--exact", "simulations_of_protocols", "--nocapture"]).output();
+    let output = test.args(["::simulations_of_protocols", "--nocapture"]).output();
     let text = String::from_utf8(output.unwrap().stdout).unwrap();
     assert!(text.contains("had 1 of 1 deviation") && text.contains("had 8 of 8 "), "{text}");
 }
