@@ -165,6 +165,13 @@ impl Explainer<'_> {
             }
             return (Reason::StaleRead, text, witnesses);
         }
+        let put = |block: &Block| epochs.get(block.epoch as usize).map(|it| it.put);
+        if put(own) == Some(NONE)
+            && let Some(put) = put(other).filter(|it| *it != NONE)
+            && self.at(put).returned < self.at(self.get).call
+        {
+            return (Reason::StaleRead, self.stale("misses", put), vec![put]);
+        }
         let value = |block: &Block| match epochs.get(block.epoch as usize) {
             None => self.name(block.first.1),
             Some(Epoch { put: NONE, .. }) => "the value before any put".to_string(),

@@ -203,6 +203,14 @@ fn a_get_that_misses_an_append() {
 #[test]
 fn a_get_that_misses_a_put() {
     bad(
+        &[put(1, 1, 2, "p"), get(3, 3, 4, "p"), get(2, 5, 6, "")],
+        Reason::StaleRead,
+        2,
+        &[0],
+        "client 2's get -> \"\" misses client 1's put \"p\", which returned at 2, before the \
+         get's call at 5",
+    );
+    bad(
         &[put(1, 1, 2, "p"), put(1, 3, 4, "q"), get(2, 5, 6, "p")],
         Reason::StaleRead,
         2,
