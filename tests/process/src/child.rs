@@ -1,5 +1,6 @@
 //! Runs a program with limits on time, memory and output.
 
+use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -108,10 +109,38 @@ impl Program {
 /// # Errors
 /// If the program can't be started.
 pub fn communicate(
-    mut command: Command,
+    command: Command,
     input: &[u8],
     limits: Limits,
     max_output: usize,
+    single_process: bool,
+) -> io::Result<Output> {
+    let read = |pipe: &mut dyn Read, too_much: &AtomicBool| read_up_to(pipe, max_output, too_much);
+    run_and_read(command, input, limits, &read, single_process)
+}
+
+/// Does what [`communicate`] does for a single process, which may print any amount. Keeps the first
+/// `head` and the last `tail` bytes of each output.
+///
+/// # Errors
+/// If the program can't be started.
+pub fn communicate_and_cut(
+    command: Command,
+    input: &[u8],
+    limits: Limits,
+    (head, tail): (usize, usize),
+) -> io::Result<Output> {
+    run_and_read(command, input, limits, &|pipe, _| read_ends(pipe, head, tail), true)
+}
+
+/// Reads a pipe, and may set the flag to have the program killed.
+type Reader<'a> = dyn Fn(&mut dyn Read, &AtomicBool) -> Vec<u8> + Sync + 'a;
+
+fn run_and_read(
+    mut command: Command,
+    input: &[u8],
+    limits: Limits,
+    read: &Reader<'_>,
     single_process: bool,
 ) -> io::Result<Output> {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -121,13 +150,13 @@ pub fn communicate(
     }
     let mut child = Guard { child: command.spawn()?, is_group: !single_process };
     let pipes = (child.child.stdin.take(), child.child.stdout.take(), child.child.stderr.take());
-    let (Some(mut stdin), Some(stdout), Some(stderr)) = pipes else {
+    let (Some(mut stdin), Some(mut stdout), Some(mut stderr)) = pipes else {
         return Err(io::Error::other("the program has no pipes"));
     };
     let too_much = &AtomicBool::new(false);
     thread::scope(|scope| {
-        let stdout = scope.spawn(move || read_up_to(stdout, max_output, too_much));
-        let stderr = scope.spawn(move || read_up_to(stderr, max_output, too_much));
+        let stdout = scope.spawn(move || read(&mut stdout, too_much));
+        let stderr = scope.spawn(move || read(&mut stderr, too_much));
         // This fails if the program doesn't read its input, which is not an error.
         let _ = stdin.write_all(input);
         drop(stdin);
@@ -153,6 +182,19 @@ fn read_up_to(mut pipe: impl Read, max: usize, too_much: &AtomicBool) -> Vec<u8>
     if bytes.len() == max && matches!(pipe.read(&mut [0]), Ok(1)) {
         too_much.store(true, Ordering::Relaxed);
     }
+    bytes
+}
+
+/// Reads a pipe to its end, and returns its first `head` and its last `tail` bytes.
+fn read_ends(pipe: &mut dyn Read, head: usize, tail: usize) -> Vec<u8> {
+    let (mut bytes, mut rest, mut buffer) = (Vec::new(), VecDeque::<u8>::new(), [0; 8192]);
+    // If reading fails, the bytes read so far are returned.
+    let _ = pipe.take(head as u64).read_to_end(&mut bytes);
+    while let Ok(count @ 1..) = pipe.read(&mut buffer) {
+        rest.drain(..(rest.len() + count).saturating_sub(tail).min(rest.len()));
+        rest.extend(&buffer[count.saturating_sub(tail)..count]);
+    }
+    bytes.extend(rest);
     bytes
 }
 
@@ -310,6 +352,13 @@ mod tests {
         let last_byte = |at: u64| format!("exec dd if=/dev/zero of=it bs=1 count=1 seek={at}");
         assert_eq!(sh(&last_byte(FILE_SIZE - 1), LIMITS).0, End::Exited(0));
         assert_eq!(sh(&last_byte(FILE_SIZE), LIMITS).0, End::Signaled(SIGXFSZ));
+    }
+
+    #[test]
+    fn long_output_keeps_its_beginning_and_its_end() {
+        let ends = |text: &str| String::from_utf8(read_ends(&mut text.as_bytes(), 2, 3)).unwrap();
+        assert_eq!(ends("a") + &ends("bcdef"), "abcdef");
+        assert_eq!(ends(&format!("ab{}xyz", "-".repeat(3 * 8192 - 2))), "abxyz");
     }
 
     #[test]
