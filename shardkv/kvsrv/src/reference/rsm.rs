@@ -17,12 +17,17 @@ pub struct Rsm<M: StateMachine, R> {
 }
 
 impl<M: StateMachine, R: Consensus> Rsm<M, R> {
+    /// Returns whether an empty command is the no-op of a new leader, and not an operation.
+    fn has_no_ops() -> bool {
+        R::freedoms().contains(&Freedom::NoOp) || labgob::decode::<M::Op>(&[]).is_err()
+    }
+
     /// Applies what is committed, ends the operations of a deposed leader, and takes a snapshot if the log is too large.
     fn after_raft(&mut self, cx: &mut Context<'_, R::Message>) {
         let mut last_command = None;
         while let Some(applied) = self.raft.next_applied(&*cx.disk) {
             match applied {
-                Applied::Command { id, command: [] } if R::freedoms().contains(&Freedom::NoOp) => {
+                Applied::Command { id, command: [] } if Self::has_no_ops() => {
                     last_command = Some(id.index);
                 }
                 Applied::Command { id, command } => {
