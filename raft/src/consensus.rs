@@ -175,8 +175,8 @@ pub trait Consensus: Sized + Clone {
     }
 
     /// *Optional.* Returns the ways in which this Raft differs from that of lab 2; by default,
-    /// none. Scenarios adapt to them, or say that they don't apply. Grading ignores them. A wrapper
-    /// must pass this on. Added in version 0.7.0.
+    /// none. Scenarios test a Raft that declares any only for safety and progress, and say which of
+    /// them don't apply. Grading ignores them. A wrapper must pass this on. Added in version 0.7.0.
     fn freedoms() -> &'static [Freedom] {
         &[]
     }

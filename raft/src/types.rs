@@ -272,7 +272,8 @@ impl Default for Config {
 }
 
 /// A safe way to differ from the Raft of lab 2, which an implementation can
-/// [declare](crate::Consensus::freedoms). Added in version 0.7.0.
+/// [declare](crate::Consensus::freedoms). The scenarios notice the first four by themselves. Added
+/// in version 0.7.0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Freedom {
@@ -285,4 +286,9 @@ pub enum Freedom {
     DropsStaleRequests,
     /// A candidate doesn't repeat a lost vote request, but waits for its next election.
     RequestsVotesOnce,
+    /// The Raft saves nothing, so no server may restart. Added in version 0.8.0.
+    NoDisk,
+    /// The Raft never compacts its log, so the scenarios of lab 2 don't call
+    /// [`snapshot`](crate::Consensus::snapshot). Added in version 0.8.0.
+    NoSnapshots,
 }

@@ -31,3 +31,24 @@ pub const HIDES_RAFT: Mistake = Mistake {
     about: "A server doesn't show its Raft to the monitors.",
     source: "docs/labs/lab3.md",
 };
+
+/// For `lab4b_parcels`. `group_status` shows the keys of the first part while it awaits the shard.
+pub const SENDS_IN_PARTS: Mistake = Mistake {
+    name: "sends_in_parts",
+    about: "A shard travels in two parts, each in its own entry.",
+    source: "docs/labs/lab4b.md",
+};
+
+/// For `lab4b_parcels`.
+pub const NUMBERS_REQUESTS: Mistake = Mistake {
+    name: "numbers_requests",
+    about: "A group refuses a request unless the clerk has the same configuration.",
+    source: "docs/labs/lab4b.md",
+};
+
+/// For `lab4b_parcels`.
+pub const PRINTS_ENTRIES: Mistake = Mistake {
+    name: "prints_entries",
+    about: "A server prints each entry that it applies.",
+    source: "docs/labs/lab4b.md",
+};

@@ -17,6 +17,7 @@ mod clerk;
 mod group;
 mod master;
 pub mod mistakes;
+pub mod parcels;
 pub mod push_mistakes;
 mod state;
 
@@ -26,14 +27,15 @@ use group::Group;
 use lab::kvraft::kv::Op;
 use lab::kvraft::rsm::Config;
 use lab::labrpc::{Context, Kind, NodeId, Wire};
-use lab::{Catalogue, GroupInfo, Lab4B, raft};
+use lab::shardmaster::ConfigNum;
+use lab::{Catalogue, GroupInfo, Lab4B, LabServer, raft};
 use master::{Master, MasterClerk};
 use serde::{Deserialize, Serialize};
 use state::{Data, Move};
 
 /// Returns the scenarios of lab 4B for a variant.
 pub fn catalogue<const PUSHES: bool>() -> Catalogue {
-    Catalogue::of_shards::<Lab<PUSHES>>()
+    Catalogue::of_shards::<Lab<Moves<PUSHES>>>()
 }
 
 type Cx<'a> = Context<'a, Message>;
@@ -52,6 +54,10 @@ enum Message {
     Refused(Move),
     /// Like `Shard`, but a request.
     Push(Move, Data),
+    Parcel(parcels::Parcel),
+    Confirmed(parcels::Label),
+    /// Like `Request`, with the number of the clerk's configuration.
+    Numbered(ConfigNum, RequestId, Op),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -66,19 +72,41 @@ impl Wire for Message {
         match self {
             Self::Raft(message) => message.kind(),
             Self::Master(message) => message.kind(),
-            Self::Request(..) | Self::Pull(_) | Self::Delete(_) | Self::Push(..) => Kind::Request,
-            Self::Reply(..) | Self::Shard(..) | Self::Deleted(_) | Self::Refused(_) => Kind::Reply,
+            Self::Request(..)
+            | Self::Numbered(..)
+            | Self::Pull(_)
+            | Self::Delete(_)
+            | Self::Push(..)
+            | Self::Parcel(_) => Kind::Request,
+            _ => Kind::Reply,
         }
     }
 }
 
-struct Lab<const PUSHES: bool>;
+/// The server of a group in one variant.
+trait Variant: 'static {
+    type Group: LabServer<Message = Message>;
 
-impl<const PUSHES: bool> Lab4B for Lab<PUSHES> {
+    fn boot(cx: &mut Cx<'_>, info: &GroupInfo<'_>, config: &Config) -> Self::Group;
+}
+
+struct Moves<const PUSHES: bool>;
+
+impl<const PUSHES: bool> Variant for Moves<PUSHES> {
+    type Group = Group;
+
+    fn boot(cx: &mut Cx<'_>, info: &GroupInfo<'_>, config: &Config) -> Group {
+        Group::boot(cx, info, config, PUSHES)
+    }
+}
+
+struct Lab<V>(V);
+
+impl<V: Variant> Lab4B for Lab<V> {
     type Message = Message;
     type Master = Master;
     type MasterClerk = MasterClerk;
-    type Group = Group;
+    type Group = V::Group;
     type Clerk = Clerk;
 
     fn master(cx: &mut Cx<'_>, servers: &[NodeId], shards: u16, config: &Config) -> Master {
@@ -89,8 +117,8 @@ impl<const PUSHES: bool> Lab4B for Lab<PUSHES> {
         MasterClerk::new(cx, servers)
     }
 
-    fn group(cx: &mut Cx<'_>, info: &GroupInfo<'_>, config: &Config) -> Group {
-        Group::boot(cx, info, config, PUSHES)
+    fn group(cx: &mut Cx<'_>, info: &GroupInfo<'_>, config: &Config) -> V::Group {
+        V::boot(cx, info, config)
     }
 
     fn clerk(cx: &mut Cx<'_>, masters: &[NodeId]) -> Clerk {

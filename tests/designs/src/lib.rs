@@ -85,4 +85,10 @@ pub const DESIGNS: &[Design] = &[
         catalogue: lab4b::catalogue::<true>,
         mistakes: lab4b::push_mistakes::ALL,
     },
+    Design {
+        name: "lab4b_parcels",
+        lab: "lab4b",
+        catalogue: lab4b::parcels::catalogue,
+        mistakes: lab4b::parcels::mistakes::ALL,
+    },
 ];

@@ -163,7 +163,7 @@ pub enum Reason {
     Memory,
     /// The stack overflowed.
     StackOverflow,
-    /// The run printed too much.
+    /// The run printed too much. Since version 0.8.0, its output is cut off instead.
     Output,
     /// The submission made a forbidden system call, for a file, a process, a thread or the network.
     Forbidden,

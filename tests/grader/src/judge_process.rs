@@ -5,19 +5,16 @@ use crate::grade::Reason;
 use judge::protocol::{Request, Response, Task};
 use process::child::{self, End, Limits, Output};
 use scenarios::catalogue::is_adversary;
+use scenarios::internal::ADVERSARY_FACTOR;
 use std::hash::BuildHasher;
 use std::io;
 use std::path::PathBuf;
 
-/// The maximum output of a run, in bytes.
-const MAX_OUTPUT: usize = 1 << 20;
+/// The longest response, in bytes. It comes last in a run's output, whose middle is dropped.
+const MAX_RESPONSE: usize = 1 << 20;
 
-/// The maximum output of a run that returns a trace or a page, in bytes.
+/// The longest response with a trace or a page, in bytes.
 const MAX_TRACE: usize = 1 << 28;
-
-/// An adversary gets this many times the time and the output of a script. If it ran out of time while
-/// it shrinks a violation of safety, the submission would escape the cap.
-const ADVERSARY_FACTOR: u32 = 5;
 
 /// A run's output is cut after this many bytes before it is shown.
 const MAX_SHOWN: usize = 4_000;
@@ -54,14 +51,13 @@ impl JudgeProcess {
         let Limits { cpu, real, memory } = self.limits;
         let limits =
             Limits { cpu: cpu.saturating_mul(times), real: real.saturating_mul(times), memory };
-        let max_output =
-            if task == Task::Verdict { MAX_OUTPUT * times as usize } else { MAX_TRACE };
+        let tail = if task == Task::Verdict { MAX_RESPONSE } else { MAX_TRACE };
         let (scenario, threads, secret) = (scenario.to_string(), self.threads, secret());
         let request = Request { secret, scenario, seed, task, threads };
         let mut command = child::limited(&self.program, limits);
         command.current_dir(&self.folder).env_clear();
         let input = serde_json::to_vec(&request)?;
-        let output = child::communicate(command, &input, limits, max_output, true)?;
+        let output = child::communicate_and_cut(command, &input, limits, (2 * MAX_SHOWN, tail))?;
         read_output(&output, &request.secret)
     }
 }
@@ -82,7 +78,6 @@ fn read_output(output: &Output, secret: &str) -> io::Result<RunOutput> {
     let printed = stdout.lines().filter(|line| !line.starts_with(secret)).map(str::to_string);
     let printed = shorten(printed.chain(stderr.lines().map(without_thread_id)));
     let response = match (output.end, response) {
-        (End::TooMuchOutput, _) => Err(Reason::Output),
         // The judge responds only once, so the submission knows the secret and has faked a response.
         _ if second.is_some() => Err(Reason::Forbidden),
         (End::Exited(0), Some(json)) => Ok(serde_json::from_str(json)?),

@@ -227,7 +227,12 @@ impl SandboxedBuild {
                 fs::rename(program(&folder, &judge), &kept)?;
                 Ok(kept)
             }
-            End::Exited(_) => Err(BuildError::Submission(self.errors(&output, &folder)?)),
+            End::Exited(_) => {
+                let mut errors = self.errors(&output, &folder)?;
+                let files = crates.iter().flat_map(|it| it.files.keys());
+                errors.extend(name_wrong_case(&errors, files));
+                Err(BuildError::Submission(errors))
+            }
             End::OutOfCpuTime | End::OutOfTime | End::Idle => refuse(&format!(
                 "compiling took too long: all crates of a submission have {} minutes together",
                 COMPILE_TIME.as_secs() / 60
@@ -425,4 +430,41 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns a note for each file that a missing module would be on a disk that ignores case.
+fn name_wrong_case<'a>(errors: &[String], files: impl Iterator<Item = &'a String>) -> Vec<String> {
+    let missing = |line: &'_ String| {
+        let (_, module) = line.split_once("file not found for module `")?;
+        Some(module.split_once('`')?.0.to_string())
+    };
+    let modules: Vec<String> = errors.iter().filter_map(missing).collect();
+    let mut notes = Vec::new();
+    for file in files {
+        let lower = file.to_lowercase();
+        for module in &modules {
+            let ends = [format!("/{module}.rs"), format!("/{module}/mod.rs")];
+            if ends.iter().any(|end| lower.ends_with(&end.to_lowercase()) && !file.ends_with(end)) {
+                notes.push(format!(
+                    "note: rename `{file}`: for the grader, its capitals must be those of \
+                     `mod {module};`"
+                ));
+            }
+        }
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_module_gets_a_note_if_only_its_capitals_are_wrong() {
+        let errors = ["error[E0583]: file not found for module `group`".to_string()];
+        let notes = |file: &str| name_wrong_case(&errors, [file.to_string()].iter()).concat();
+        assert!(notes("src/Group.rs").contains("rename `src/Group.rs`"));
+        assert!(notes("src/GROUP/mod.rs").contains("`mod group;`"));
+        assert_eq!(notes("src/Groups.rs") + &notes("src/other/group.rs"), "");
+    }
 }

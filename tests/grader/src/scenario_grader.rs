@@ -8,6 +8,7 @@ use crate::seeds::Seeds;
 use judge::protocol::{Response, Task};
 use labrpc::first_difference;
 use scenarios::catalogue::base_of;
+use scenarios::internal::tell_decided;
 use scenarios::points;
 use scenarios::suites::Scenario;
 use std::fmt::Write;
@@ -24,6 +25,9 @@ const CONTEXT: usize = 5;
 
 /// Records are cut after this many characters.
 const MAX_RECORD: usize = 1_000;
+
+/// Begins the remarks that the teacher's summary shows too.
+pub(crate) const TESTED_LESS: &str = "Tested less than planned: ";
 
 /// Grades single scenarios of a submission.
 #[derive(Clone, Copy, Debug)]
@@ -43,18 +47,19 @@ impl ScenarioGrader<'_> {
     /// # Errors
     /// If a run can't be started.
     pub fn grade(&self, scenario: &Scenario, finished: &dyn Fn()) -> io::Result<ScenarioGrade> {
-        let mut grade = self.grade_for_teacher(scenario, finished)?;
+        let (mut grade, _) = self.grade_for_teacher(scenario, finished)?;
         grade.remove_hidden_facts();
         Ok(grade)
     }
 
-    /// Does the same, but keeps the details of runs on hidden seeds.
+    /// Does the same, but keeps the details of runs on hidden seeds. Also returns a remark on how
+    /// much the passing seeds have tested, if that isn't plain.
     pub(crate) fn grade_for_teacher(
         &self,
         scenario: &Scenario,
         finished: &dyn Fn(),
-    ) -> io::Result<ScenarioGrade> {
-        let mut grade = ungraded(scenario);
+    ) -> io::Result<(ScenarioGrade, Option<String>)> {
+        let (mut grade, mut passed) = (ungraded(scenario), Vec::new());
         let points = points::of(scenario.name);
         for (name, seed) in self.seeds.iter() {
             let most_passed = self.seeds.count() - grade.failures.len() as u64;
@@ -66,24 +71,25 @@ impl ScenarioGrader<'_> {
                 let is_explained =
                     grade.failures.iter().any(|it| it.reason == Reason::NotDeterministic);
                 match self.run_twice(scenario.name, name, seed, !is_explained)? {
-                    None => grade.passed += 1,
-                    Some(failure) => grade.failures.push(failure),
+                    Ok(response) => passed.push(response),
+                    Err(failure) => grade.failures.push(failure),
                 }
             }
             finished();
         }
-        Ok(grade)
+        grade.passed = passed.len() as u64;
+        Ok((grade, tell_extent(scenario.name, &passed)))
     }
 
     /// Runs a scenario twice on the same seed. With `explain`, looks for the first difference if the runs differ.
-    /// Returns `None` if both runs pass.
+    /// Returns the response if both runs pass.
     fn run_twice(
         &self,
         scenario: &str,
         name: SeedName,
         seed: u64,
         explain: bool,
-    ) -> io::Result<Option<RunFailure>> {
+    ) -> io::Result<Result<Response, RunFailure>> {
         let first = self.process.run(scenario, seed, Task::Verdict)?;
         let (reason, text) = match &first.response {
             Err(reason) => {
@@ -105,14 +111,14 @@ impl ScenarioGrader<'_> {
                 } else if let Some((property, text)) = &response.failure {
                     (Reason::of_property(property), text.clone())
                 } else {
-                    return Ok(None);
+                    return Ok(Ok(response.clone()));
                 }
             }
         };
         let reason = if name.visible().is_some() { reason } else { reason.without_details() };
         let replay = replay_command(scenario, seed, &reason);
         let facts = Facts { text, output: first.printed, replay, picture: None };
-        Ok(Some(RunFailure { seed: name, reason, facts: Some(facts) }))
+        Ok(Err(RunFailure { seed: name, reason, facts: Some(facts) }))
     }
 
     /// Describes where two runs on the same seed differ. To find the difference, makes more runs with traces.
@@ -139,6 +145,19 @@ impl ScenarioGrader<'_> {
         }
         Ok(format!("{}; {TRACED_RUNS} more runs with traces were equal", outcomes(first, second)))
     }
+}
+
+/// Says how many runs an adversary has decided, or how many seeds of a script have no verdict.
+fn tell_extent(scenario: &str, passed: &[Response]) -> Option<String> {
+    let runs = passed.iter().filter_map(|it| it.runs);
+    let (decided, planned) = runs.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
+    if planned > 0 {
+        let start = if decided < planned { TESTED_LESS } else { "" };
+        return Some(format!("{start}{}.", tell_decided(scenario, decided, planned)));
+    }
+    let skipped: Vec<&String> = passed.iter().filter_map(|it| it.skipped.as_ref()).collect();
+    let (reason, count, all) = (skipped.first()?, skipped.len(), passed.len());
+    Some(format!("{TESTED_LESS}{scenario} skipped {count} of its {all} passing seeds: {reason}."))
 }
 
 /// Describes the first difference between two traces. Returns `None` if they are equal.
@@ -201,6 +220,30 @@ mod tests {
         assert_eq!(command(Reason::Panic), replay);
         let determinism = "cargo run -- determinism re_election_2a --seed 3";
         assert_eq!(command(Reason::NotDeterministic), determinism);
+    }
+
+    #[test]
+    fn a_remark_says_how_much_the_passing_seeds_have_tested() {
+        let seed = |runs, skipped: Option<&str>| Response {
+            runs,
+            skipped: skipped.map(str::to_string),
+            ..Response::default()
+        };
+        let tell = |seeds: &[Response]| tell_extent("it", seeds).unwrap_or_default();
+        let [whole, part] = [140, 28].map(|decided| seed(Some((decided, 140)), None));
+        assert_eq!(tell(&[seed(None, None)]), "");
+        assert_eq!(
+            tell(std::slice::from_ref(&whole)),
+            "it decided 140 of the 140 runs of its passing seeds."
+        );
+        assert!(
+            tell(&[whole, part])
+                .starts_with("Tested less than planned: it decided 168 of the 280 ")
+        );
+        assert!(
+            tell(&[seed(None, None), seed(None, Some("why"))])
+                .ends_with("1 of its 2 passing seeds: why.")
+        );
     }
 
     #[test]

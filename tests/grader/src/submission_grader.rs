@@ -14,7 +14,7 @@ use crate::shared_state;
 use crate::submission::AnySubmission;
 use judge::protocol::Task;
 use process::workers::in_order;
-use scenarios::catalogue::base_of;
+use scenarios::catalogue::{base_of, is_adversary};
 use scenarios::internal::scenarios_of_labs;
 use scenarios::points;
 use scenarios::suites::Scenario;
@@ -80,7 +80,7 @@ impl AnyGrader<'_> {
             let result = self.build.build_any(self.submission, lab, &name, compile_time);
             compile_time = compile_time.saturating_sub(began.elapsed());
             grade.labs.push(match result {
-                Ok(program) => self.run_lab(lab, program, deadline, folder)?,
+                Ok(program) => self.run_lab(lab, program, deadline, folder, &mut grade.remarks)?,
                 Err(BuildError::Submission(why)) => {
                     errors.extend(why);
                     skipped_lab(self.rules, lab)
@@ -101,6 +101,7 @@ impl AnyGrader<'_> {
         program: PathBuf,
         deadline: Stopwatch,
         folder: &Path,
+        remarks: &mut Vec<String>,
     ) -> io::Result<AnyLabGrade> {
         let process = JudgeProcess {
             program,
@@ -112,28 +113,31 @@ impl AnyGrader<'_> {
         let all = scenarios(lab, &self.rules.parts);
         (self.progress)(AnyStep::Running(all.len() as u64 * self.rules.seeds.count()));
         let (first, others) = all.split_at(FIRST.min(all.len()));
-        let mut grades = self.run(&grader, first)?;
+        let mut grades = self.run(&grader, first, remarks)?;
         if grades.iter().all(ScenarioGrade::only_timeouts) {
             grades.extend(others.iter().map(|it| skipped(self.rules, it)));
         } else {
-            grades.extend(self.run(&grader, others)?);
+            grades.extend(self.run(&grader, others, remarks)?);
         }
         draw_failures(&process, &mut grades, folder)?;
         fs::remove_file(&process.program)?;
         Ok(AnyLabGrade { lab, scenarios: grades })
     }
 
-    /// Runs scenarios in parallel. Returns their grades in order.
+    /// Runs scenarios in parallel. Returns their grades in order, and adds their remarks.
     fn run(
         &self,
         grader: &ScenarioGrader<'_>,
         scenarios: &[Scenario],
+        remarks: &mut Vec<String>,
     ) -> io::Result<Vec<ScenarioGrade>> {
         let mut grades = Vec::new();
         let finished = || (self.progress)(AnyStep::Finished);
         let work = |at: usize| grader.grade_for_teacher(&scenarios[at], &finished);
-        in_order(self.jobs, scenarios.len(), work, |_, grade| {
-            grades.push(grade?);
+        in_order(self.jobs, scenarios.len(), work, |_, result| {
+            let (grade, remark) = result?;
+            grades.push(grade);
+            remarks.extend(remark);
             io::Result::Ok(())
         })?;
         Ok(grades)
@@ -170,8 +174,8 @@ impl AnyGrader<'_> {
     }
 }
 
-/// For up to [`MAX_PICTURES`] scenarios, draws a timeline of the first failed run on a public seed. If this run
-/// panicked, adds the backtrace to its description.
+/// For up to [`MAX_PICTURES`] scenarios, draws a timeline of the first failed run on a public seed. Adds
+/// its story or its backtrace to the description. If that run hangs, the verdict stays.
 fn draw_failures(
     process: &JudgeProcess,
     grades: &mut [ScenarioGrade],
@@ -180,17 +184,20 @@ fn draw_failures(
     let drawn = grades.iter_mut().filter_map(|ScenarioGrade { name, failures, .. }| {
         let first = failures.iter_mut().find_map(|failure| {
             let (Reason::Property(_) | Reason::Panic) = failure.reason else { return None };
-            failure.facts.as_mut().zip(failure.seed.visible())
+            Some((&failure.reason, failure.facts.as_mut()?, failure.seed.visible()?))
         });
         Some((name, first?))
     });
-    for (name, (facts, seed)) in drawn.take(MAX_PICTURES) {
+    for (name, (reason, facts, seed)) in drawn.take(MAX_PICTURES) {
         let task = Task::Page { replay: facts.replay.clone() };
         let Ok(response) = process.run(name, seed, task)?.response else { continue };
         // To draw a run, more of the submission's code is called. If that code fails, the page shows another failure.
-        if response.failure.as_ref().is_none_or(|(_, text)| *text != facts.text) {
+        let Some((property, text)) = response.failure else { continue };
+        let is_same_panic = text == facts.text || is_adversary(name);
+        if Reason::of_property(&property) != *reason || *reason == Reason::Panic && !is_same_panic {
             continue;
         }
+        facts.text = text;
         // Omits calls in the generated program that runs the submission.
         let calls = response.backtrace.into_iter().filter(|it| !it.starts_with("judge-"));
         let calls: Vec<String> = calls.collect();

@@ -49,7 +49,7 @@ impl Failure {
 }
 
 /// Replaces each long run of one character, such as the padding of a value, by its beginning and its length.
-fn without_long_runs(text: &str) -> String {
+pub(crate) fn without_long_runs(text: &str) -> String {
     const LONG: usize = 40;
     let chars: Vec<char> = text.chars().collect();
     let shown = |run: &[char]| match run {

@@ -4,13 +4,17 @@
 //! | user | what it needs |
 //! |---|---|
 //! | `playground` | [`clients`], to drive clients without a script |
-//! | `scenarios` | [`add_note`], [`UNDECIDED`], [`will_stop`], [`reference`](mod@reference), and the methods in `gateway_cluster/changes.rs` |
+//! | `lab` | [`has_stopped`], [`read_printed_with`] |
+//! | `scenarios` | [`add_note`], [`names`], [`run_and_examine`], [`UNDECIDED`], [`will_stop`], [`reference`](mod@reference), and the methods in `gateway_cluster/changes.rs` |
 //! | `scenarios`, with the feature `lab2` | `ManualCluster` |
 //! | `lab`, with the feature `play` | `ManualCluster`, and its `Listener` |
 
 pub use crate::failure::UNDECIDED;
 #[cfg(feature = "lab2")]
 pub use crate::raft_cluster::manual::{Action, Listener, ManualCluster, Sent};
+pub use crate::run::run_and_examine;
+pub use crate::simulation::printed::read_printed_with;
+pub use crate::story::names;
 
 use crate::simulation::progress::ProgressCounter;
 use labrpc::Record;
@@ -28,6 +32,11 @@ pub fn add_note(trace: &mut Vec<Record>, note: Record) {
 /// Returns whether a run with this counter is stopped where an earlier run has hung.
 pub fn will_stop(progress: &ProgressCounter) -> bool {
     progress.stop.is_some()
+}
+
+/// Returns whether a run with this counter has been stopped there.
+pub fn has_stopped(progress: &ProgressCounter) -> bool {
+    progress.has_stopped()
 }
 
 /// The replica in a server of this workspace's store, which labs don't compile.

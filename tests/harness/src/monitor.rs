@@ -4,6 +4,9 @@
 //! entries that the server applied, and its disk. Monitors look only at what the step changed, so
 //! all of them together take about as much time as the run itself.
 //!
+//! A monitor may look inside a server, but fails only for what harms a client in every design. Its
+//! file names the events that lead there.
+//!
 //! | property | Raft paper | file |
 //! |---|---|---|
 //! | election safety | figure 3, 5.2 | `election_safety` |
@@ -13,7 +16,7 @@
 //! | committed on a majority | 5.3 | `on_majority` |
 //! | state machine safety | figure 3, 5.4.3 | `state_machine_safety` |
 //! | replicas agree (only if servers show their state, as those of lab 3 do) | 2 | `replicas_agree` |
-//! | term and commit index never decrease, one vote per term | figure 2 | `monotone` |
+//! | monotone term, one vote per term | figure 2 | `monotone` |
 //! | each entry is applied once, in order | 5.3, and the labs | `in_order` |
 //! | persist before sending | figure 2: "updated on stable storage before responding to RPCs" | `durability` |
 
@@ -38,6 +41,9 @@ use crate::Outcome;
 use crate::simulation::ApplyRecord;
 use labrpc::{Disk, NodeId, Persister};
 use raft::{LogId, Status, View};
+
+/// If a disk doesn't tell which entries a step has written, this many are checked again.
+const RECENT_ENTRIES: u64 = 64;
 
 /// One step of one server.
 pub struct Step<'a> {
@@ -88,22 +94,37 @@ impl Step<'_> {
         self.status.is_leader && self.has_unsynced_state()
     }
 
-    /// Returns the lowest index whose entry may have changed in this step, or `None` if the log was
-    /// not written.
+    /// Returns the lowest index whose entry may have changed in this step, or `None` if the log
+    /// hasn't changed. A wrong result can hide an entry from the monitors, but accuses no server.
     fn log_changed_from(&self) -> Option<u64> {
         let view = self.view?;
         let held = view.log();
-        if self.before.is_none() {
-            // The server has restarted. It may have crashed in the middle of a step that had
-            // changed any part of its log.
-            return Some(held.start.get());
+        // A server that has restarted may have crashed while it changed any part of its log.
+        let Some(before) = self.before else { return Some(held.start.get()) };
+        let writes = self.disk.writes();
+        let first_new = (before.last != self.status.last).then(|| before.last.index.next().get());
+        if writes.count == 0 && first_new.is_none() {
+            return None;
         }
-        if held.is_empty() || self.disk.log().contains(&held.end.prev().get()) {
-            self.disk.writes().log_from
-        } else {
-            // This Raft doesn't store its entries in the disk's log, so any of them may have
-            // changed.
+        let was_written_at_index = writes.log_from.is_some_and(|it| it <= before.last.index.get());
+        let records_are_entries = self.disk.log().end == held.end.get();
+        if records_are_entries && was_written_at_index {
+            writes.log_from
+        } else if !self.has(before.last) {
             Some(held.start.get())
+        } else if records_are_entries {
+            first_new
+        } else {
+            Some(before.last.index.get().saturating_sub(RECENT_ENTRIES))
+        }
+    }
+
+    /// Returns whether the server shows an entry in its log, or has a snapshot that reaches it.
+    fn has(&self, entry: LogId) -> bool {
+        let Some(view) = self.view else { return false };
+        match view.entry(self.disk, entry.index) {
+            Some((term, _)) => term == entry.term,
+            None => entry.index <= view.last_included().index,
         }
     }
 }

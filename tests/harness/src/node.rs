@@ -47,7 +47,8 @@ pub trait LabServer: Process {
     }
 
     /// Returns which shards the server's group has, for the monitors. Only servers of shard groups
-    /// implement this. With the default, `None`, monitors don't compare the groups with each other.
+    /// implement this. It helps to explain a failure, but never causes one. With the default, `None`,
+    /// monitors don't compare the groups with each other.
     fn group_status(&self) -> Option<GroupStatus<'_>> {
         None
     }

@@ -60,12 +60,12 @@ impl Failure {
 /// Defines an enum of properties with their names. A name belongs to only one such enum, because
 /// a [`Failure`] and the grader's files keep only the name.
 macro_rules! properties {
-    ($(#[$doc:meta])* $kind:ident { $($variant:ident = $name:literal,)* }) => {
+    ($(#[$doc:meta])* $kind:ident { $($(#[$about:meta])* $variant:ident = $name:literal,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug)]
         #[non_exhaustive]
         pub enum $kind {
-            $(#[doc = concat!("`", $name, "`")] $variant,)*
+            $(#[doc = concat!("`", $name, "`")] #[doc = ""] $(#[$about])* $variant,)*
         }
 
         impl $kind {
@@ -86,59 +86,11 @@ macro_rules! properties {
     };
 }
 
+mod safety;
 mod skipped;
 
+pub use safety::Unsafe;
 pub use skipped::Skipped;
-
-properties! {
-    /// The properties that no slow, stuck or unfinished solution can violate without losing data,
-    /// giving a wrong answer, or breaking a rule that Raft's proof needs.
-    Unsafe {
-        ApplyOnlyWhatIsCommitted = "apply only what is committed",
-        CommitRule = "commit rule",
-        CommittedForGood = "committed for good",
-        CommittedOnAMajority = "committed on a majority",
-        ConfigurationMade = "configuration made",
-        Configurations = "configurations",
-        ConfigurationsAgree = "configurations agree",
-        CrashBetweenWrites = "crash between writes",
-        EarlierTerm = "earlier term",
-        ElectionRestriction = "election restriction",
-        ElectionSafety = "election safety",
-        ExactlyOnce = "exactly once",
-        FollowerKeepsEntries = "follower keeps entries",
-        Get = "get",
-        Groups = "groups",
-        Holders = "holders",
-        InOrderApply = "in-order apply",
-        LeaderAppendOnly = "leader append-only",
-        LeaderCompleteness = "leader completeness",
-        Linearizability = "linearizability",
-        LogMatching = "log matching",
-        LostEntry = "lost entry",
-        Majority = "majority",
-        MonotoneTerm = "monotone term",
-        MutualExclusion = "mutual exclusion",
-        NoProgressInAMinority = "no progress in a minority",
-        NoShardIsLost = "no shard is lost",
-        NotCommitted = "not committed",
-        OneGroupPerShard = "one group per shard",
-        OneOwner = "one owner",
-        OneVotePerTerm = "one vote per term",
-        OrderOfAppends = "order of appends",
-        OwnResult = "own result",
-        PastConfigurations = "past configurations",
-        PersistBeforeSending = "persist before sending",
-        ReplicasAgree = "replicas agree",
-        RepliesComeFromServers = "replies come from servers",
-        Reply = "reply",
-        SameOnAllServers = "same on all servers",
-        Servers = "servers",
-        ServesOnlyItsOwnShards = "serves only its own shards",
-        SnapshotContent = "snapshot content",
-        StateMachineSafety = "state machine safety",
-    }
-}
 
 properties! {
     /// The properties that a stuck solution violates. Where such a check also finds two leaders or
@@ -198,6 +150,7 @@ properties! {
         FewestMoves = "fewest moves",
         FutureConfigurations = "future configurations",
         IgnoresEarlierTerms = "ignores earlier terms",
+        HalfIsNoMajority = "half is no majority",
         Index = "index",
         InvalidRequest = "invalid request",
         Memory = "memory",

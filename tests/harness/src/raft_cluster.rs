@@ -6,16 +6,19 @@ mod designs;
 mod lab;
 #[cfg(feature = "lab2")]
 pub(crate) mod manual;
+mod never_cloned;
 #[cfg(feature = "reference")]
 mod reference;
 mod server;
 
 pub use lab::{RaftLab, Retry};
+pub use never_cloned::NeverCloned;
 pub use server::{Applier, Server};
 
 use crate::Failure;
 use crate::node::{AnyMessage, Cx, Node};
-use crate::run::{Monitors, Options, Testbed};
+use crate::property::{Rule, Skipped};
+use crate::run::{Monitors, Options, Report, Testbed};
 use crate::scenario::Scenario;
 use crate::simulation::{ClusterMonitor, Limits, Simulation};
 use designs::Design;
@@ -81,15 +84,17 @@ impl Setup {
 pub struct RaftImpl {
     codec: Codec<AnyMessage>,
     boot: fn(&mut Cx<'_>, &[NodeId], &Setup) -> Node,
-    freedoms: fn() -> &'static [Freedom],
+    /// Returns what a Raft from outside the lab declares, and `None` for a solution of lab 2.
+    freedoms: fn() -> Option<&'static [Freedom]>,
 }
 
 impl RaftImpl {
-    /// Selects the Raft `R`.
+    /// Selects the Raft `R`. Unless it declares [freedoms](Consensus::freedoms), it must follow the
+    /// rules of lab 2.
     pub fn of<R: Consensus + 'static>() -> Self {
         Self {
             codec: AnyMessage::codec::<R::Message>(),
-            freedoms: R::freedoms,
+            freedoms: declared_by::<R>,
             boot: |cx, ids, setup| {
                 let (config, applier) = (setup.config.clone(), setup.applier.clone());
                 Node::raft(cx, |cx| Server::<R>::boot(cx, ids, config, applier))
@@ -97,18 +102,33 @@ impl RaftImpl {
         }
     }
 
+    /// Selects a Raft that wasn't written for lab 2. It must only be safe and make progress, unless
+    /// the run is graded. Added in version 0.8.0.
+    pub fn of_any<R: Consensus + 'static>() -> Self {
+        Self { freedoms: || Some(R::freedoms()), ..Self::of::<R>() }
+    }
+
+    /// Returns whether the Raft must follow the rules of lab 2. Added in version 0.8.0.
+    pub fn is_of_lab(&self) -> bool {
+        (self.freedoms)().is_none()
+    }
+
     /// Selects the Raft `R`, and lets the command `play` show its `Debug` text. Added in version
     /// 0.6.0.
     pub fn with_debug_text<R: Consensus + Debug + 'static>() -> Self {
         Self {
             codec: AnyMessage::codec::<R::Message>(),
-            freedoms: R::freedoms,
+            freedoms: declared_by::<R>,
             boot: |cx, ids, setup| {
                 let (config, applier) = (setup.config.clone(), setup.applier.clone());
                 Node::raft(cx, |cx| Server::<R>::boot(cx, ids, config, applier).with_debug_text())
             },
         }
     }
+}
+
+fn declared_by<R: Consensus>() -> Option<&'static [Freedom]> {
+    Some(R::freedoms()).filter(|declared| !declared.is_empty())
 }
 
 /// The simulated cluster of lab 2.
@@ -122,13 +142,22 @@ pub struct RaftCluster {
 
 impl RaftCluster {
     /// Boots all servers, fully connected. All randomness comes from `seed`.
-    pub fn new(raft: RaftImpl, setup: Setup, seed: u64, trace: Trace) -> Self {
+    pub fn new(raft: RaftImpl, mut setup: Setup, seed: u64, trace: Trace) -> Self {
         let network = setup.network.clone();
         let mut simulation = Simulation::new(seed, network, raft.codec, trace, setup.limits);
         let design = Rc::new(Design::new((raft.freedoms)(), setup.servers, setup.config.pre_vote));
+        if design.allows(Freedom::NoSnapshots) {
+            setup.applier = Applier::Plain;
+        }
         simulation.add_observer(Box::new(Rc::clone(&design)));
-        let monitor = simulation.next_cluster(setup.servers, setup.monitors);
+        let mut monitor = simulation.next_cluster(setup.servers, setup.monitors);
+        if design.allows(Freedom::NoDisk) {
+            monitor = monitor.without_disks();
+        }
         let ids = simulation.boot(monitor, Box::new(move |cx, ids| (raft.boot)(cx, ids, &setup)));
+        if !design.is_of_lab() {
+            simulation.tolerate(Rule::MonotoneCommitIndex.name());
+        }
         Self {
             simulation,
             connected: vec![true; ids.len()],
@@ -185,9 +214,14 @@ impl Testbed for RaftCluster {
 
     fn of_scenario(mut raft: RaftImpl, scenario: &Scenario, seed: u64, options: &Options) -> Self {
         if options.monitors == Monitors::Graded {
-            raft.freedoms = || &[];
+            raft.freedoms = || None;
         }
-        let setup = Setup { monitors: options.monitors.are_on(), ..Setup::of(scenario) };
+        let mut setup = Setup { monitors: options.monitors.are_on(), ..Setup::of(scenario) };
+        if !raft.is_of_lab() {
+            // It may repair logs slowly.
+            setup.limits.time *= 30;
+            setup.limits.steps *= 5;
+        }
         Self::new(raft, setup, seed, options.trace.clone())
     }
 
@@ -208,6 +242,15 @@ impl Testbed for RaftCluster {
             failure.facts += &self.simulation.describe_servers(&servers);
         }
         self.design.add_causes(&mut failure.facts);
+    }
+
+    fn complete_report(&self, report: &mut Report) {
+        let reason = Skipped::NoDisk.name();
+        let has_restarted = report.outcome.as_ref().is_err_and(|it| it.property == reason);
+        if has_restarted && self.design.allows(Freedom::NoDisk) {
+            report.outcome = Ok(());
+            report.events.insert(reason, 1);
+        }
     }
 
     fn config(scenario: &Scenario, options: &Options) -> serde_json::Value {

@@ -8,7 +8,8 @@ use crate::script::Script;
 use crate::simulation::progress::{ProgressCounter, endless_start};
 use crate::simulation::state_history::{ClientCall, StateHistory};
 use crate::simulation::{EventCounts, Simulation};
-use crate::{Failure, Outcome};
+use crate::story::Story;
+use crate::{ENDLESS, Failure, Outcome};
 #[cfg(not(target_family = "wasm"))]
 use cpu_time::ThreadTime;
 use kvraft::rsm::Reads;
@@ -126,6 +127,19 @@ pub trait Testbed: Sized + 'static {
     /// Added in version 0.6.0.
     fn complete_report(&self, _report: &mut Report) {}
 
+    /// Learns more about a failure than the run has shown: goes on with the run, or makes a twin.
+    /// Returns the key that the failure is about, if it finds one.
+    #[doc(hidden)]
+    fn examine(_run: &Script<Self>, _twin: &Twin<'_, Self>, _: &mut Report) -> Option<String> {
+        None
+    }
+
+    /// Returns the name of a key's shard, if the service has shards.
+    #[doc(hidden)]
+    fn shard_of(&self, _key: &str) -> Option<String> {
+        None
+    }
+
     /// Returns how often each rare event occurred.
     fn event_counts(&self) -> EventCounts {
         self.simulation().event_counts()
@@ -136,6 +150,9 @@ pub trait Testbed: Sized + 'static {
         Ok(())
     }
 }
+
+/// Repeats a run without a trace, on a testbed that the argument has changed.
+type Twin<'a, C> = dyn Fn(&dyn Fn(&mut C)) -> Option<Script<C>> + 'a;
 
 /// The result of a run.
 #[derive(Clone, Debug)]
@@ -166,7 +183,7 @@ pub struct Report {
     /// The trace, if one was kept.
     pub trace: Vec<Record>,
     /// How often each rare event occurred. Unless [`Options::count_events`] is set, it has only
-    /// the reason of a [skipped](Self::skipped) run.
+    /// the reason of a [skipped](Self::skipped) run, and an adversary's numbers of runs.
     pub events: EventCounts,
     /// The states of all servers, if they were recorded.
     pub states: Option<StateHistory>,
@@ -230,7 +247,8 @@ fn explain<C: Testbed>(testbed: &C, mut failure: Failure) -> Failure {
     failure
 }
 
-/// Runs one scenario with one seed. If the implementation under test panics, the run fails.
+/// Runs one scenario with one seed. If the implementation under test panics, the run fails. With a
+/// trace, the facts of a service's failure also tell what has led to it.
 pub fn run<C: Testbed>(
     entry: &ScenarioScript<C>,
     implementation: C::Implementation,
@@ -239,9 +257,61 @@ pub fn run<C: Testbed>(
 ) -> Report {
     let scenario = entry.scenario;
     rerun_with_full_checks(options, |options| {
-        let testbed = || C::of_scenario(implementation, &scenario, seed, options);
-        run_script(scenario, seed, options, testbed, entry.script)
+        let testbed = |options: &Options| C::of_scenario(implementation, &scenario, seed, options);
+        let (mut report, story) = examined(scenario, seed, options, &testbed, &entry.script);
+        if let Some(story) = story {
+            story.add_to(&mut report);
+        }
+        report
     })
+}
+
+/// Does what [`run_script`] does, but may repeat a failed run to prove that it has lost data.
+pub fn run_and_examine<C: Testbed>(
+    scenario: Scenario,
+    seed: u64,
+    options: &Options,
+    testbed: &dyn Fn(&Options) -> C,
+    script: &dyn Fn(Script<C>) -> ScriptFuture,
+) -> Report {
+    examined(scenario, seed, options, testbed, script).0
+}
+
+/// Returns the report of a run, and its story if it has failed with a trace.
+fn examined<C: Testbed>(
+    scenario: Scenario,
+    seed: u64,
+    options: &Options,
+    testbed: &dyn Fn(&Options) -> C,
+    script: &dyn Fn(Script<C>) -> ScriptFuture,
+) -> (Report, Option<Story>) {
+    let began = ThreadTime::now();
+    let (mut report, lab) =
+        run_boxed(scenario, seed, options, Box::new(|| testbed(options)), Box::new(script));
+    let (Some(lab), Err(failure)) = (lab, &report.outcome) else { return (report, None) };
+    // After these, a node may be in the middle of a step.
+    if failure.kind() == FailureKind::Panic || failure.property == ENDLESS {
+        return (report, None);
+    }
+    let mut story = options.trace.is_on().then(|| Story::of(&*lab.cluster(), failure));
+    let untraced = Options { trace: Trace::off(), record_states: false, ..options.clone() };
+    let twin = |change: &dyn Fn(&mut C)| {
+        let changed = || {
+            let mut testbed = testbed(&untraced);
+            change(&mut testbed);
+            testbed
+        };
+        run_boxed(scenario, seed, &untraced, Box::new(changed), Box::new(script)).1
+    };
+    let key = C::examine(&lab, &twin, &mut report);
+    if let Some(progress) = &options.progress {
+        progress.end();
+    }
+    if let (Some(story), Some(key)) = (&mut story, key) {
+        story.set_key(&*lab.cluster(), key);
+    }
+    report.cpu = began.elapsed();
+    (report, story)
 }
 
 /// Calls `run`. If the run fails the durability check, which looks at a sample of steps, repeats
@@ -266,20 +336,21 @@ pub fn run_script<C: Testbed>(
     testbed: impl FnOnce() -> C,
     script: impl FnOnce(Script<C>) -> ScriptFuture,
 ) -> Report {
-    run_boxed(scenario, seed, options, Box::new(testbed), Box::new(script))
+    run_boxed(scenario, seed, options, Box::new(testbed), Box::new(script)).0
 }
 
-/// Is compiled once for each testbed, instead of once for each caller of [`run_script`].
+/// Is compiled once for each testbed, instead of once for each caller of [`run_script`]. Also
+/// returns the testbed, unless it has panicked at its start.
 fn run_boxed<C: Testbed>(
     scenario: Scenario,
     seed: u64,
     options: &Options,
     testbed: Box<dyn FnOnce() -> C + '_>,
     script: Box<dyn FnOnce(Script<C>) -> ScriptFuture + '_>,
-) -> Report {
+) -> (Report, Option<Script<C>>) {
     let began = ThreadTime::now();
     if options.progress.as_ref().is_some_and(ProgressCounter::count) {
-        return Report { outcome: Err(endless_start()), ..Report::empty(scenario, seed) };
+        return (Report { outcome: Err(endless_start()), ..Report::empty(scenario, seed) }, None);
     }
     let mut started = None;
     let run = || {
@@ -301,7 +372,7 @@ fn run_boxed<C: Testbed>(
         progress.end();
     }
     let mut report = Report { backtrace, ..Report::empty(scenario, seed) };
-    if let Some(script) = started {
+    if let Some(script) = &started {
         let testbed = script.cluster();
         let checked = ThreadTime::now();
         if let Some(reason) = script.skipped() {
@@ -329,7 +400,7 @@ fn run_boxed<C: Testbed>(
         report.outcome = outcome;
     }
     report.cpu = began.elapsed();
-    report
+    (report, started)
 }
 
 /// Applies the options to a simulation.
@@ -361,5 +432,5 @@ fn summarize(report: &mut Report, simulation: &Simulation) {
     report.totals = world.totals();
     report.commands = simulation.commands();
     report.fingerprint = world.fingerprint();
-    report.trace = world.trace().records().cloned().collect();
+    report.trace = simulation.trace();
 }

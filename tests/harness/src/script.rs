@@ -127,8 +127,12 @@ impl<C: Testbed> Script<C> {
     /// [skipped](crate::run::Report::skipped). Added in version 0.7.0.
     pub fn note_reached(&self, is_reached: bool) {
         if !is_reached {
-            self.skipped.set(Some(Skipped::NotReached.name()));
+            self.note_skipped(Skipped::NotReached);
         }
+    }
+
+    pub(crate) fn note_skipped(&self, reason: Skipped) {
+        self.skipped.set(Some(reason.name()));
     }
 
     /// Notes why the script has ended if that is a reason to skip the run, or returns the failure.

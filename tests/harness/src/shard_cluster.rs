@@ -4,11 +4,13 @@
 
 mod implementation;
 mod lab;
+mod loss;
 mod master_model;
 mod moves;
 #[cfg(feature = "reference-shards")]
 mod reference;
 mod shard_monitor;
+mod wrong_owner;
 
 pub use implementation::{GroupInfo, Lab4A, Lab4B};
 pub use lab::{Admin, ShardLab};
@@ -29,11 +31,12 @@ use crate::{Failure, Outcome};
 use kvraft::rsm;
 use labrpc::{Codec, Network, NodeId, Trace, World};
 use linearizability::{DEFAULT_LIMIT, Kv, KvOperation, check, check_kv};
+use loss::Substitution;
 use master_model::Rules;
 use moves::Moves;
 use shard_monitor::ShardMonitor;
 use shardmaster::{Gid, Op, Reply};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -52,7 +55,7 @@ pub struct Setup {
     /// checked in any case.
     pub monitors: bool,
     /// Whether monitors also compare the groups with each other, if servers show which shards they
-    /// have.
+    /// have. That explains a failure, but only the reference can fail for it.
     pub across_groups: bool,
     /// The limits on the script's time and steps.
     pub limits: Limits,
@@ -100,14 +103,14 @@ pub struct ShardImpl {
     master_clerk: fn(&mut Cx<'_>, &[NodeId]) -> Node,
     group: fn(&mut Cx<'_>, &GroupInfo<'_>, &rsm::Config) -> Node,
     clerk: fn(&mut Cx<'_>, &[NodeId]) -> Node,
-    refuses_other_servers: bool,
+    is_reference: bool,
 }
 
 impl ShardImpl {
     /// Returns whether the master must refuse a group that has left, and joins with other servers than those that have its
     /// data. The labs don't ask for that, so only the [reference](Self::reference) must.
     pub fn refuses_other_servers(&self) -> bool {
-        self.refuses_other_servers
+        self.is_reference
     }
 
     /// Selects a solution of lab 4A: a master without groups.
@@ -120,7 +123,7 @@ impl ShardImpl {
             master_clerk: |cx, servers| Node::master_clerk(cx, |cx| L::clerk(cx, servers)),
             group: |_, _, _| unreachable!("lab 4A has no groups"),
             clerk: |_, _| unreachable!("lab 4A has no store"),
-            refuses_other_servers: false,
+            is_reference: false,
         }
     }
 
@@ -134,7 +137,7 @@ impl ShardImpl {
             master_clerk: |cx, servers| Node::master_clerk(cx, |cx| L::master_clerk(cx, servers)),
             group: |cx, info, config| Node::server(cx, |cx| L::group(cx, info, config)),
             clerk: |cx, masters| Node::kv_clerk(cx, |cx| L::clerk(cx, masters)),
-            refuses_other_servers: false,
+            is_reference: false,
         }
     }
 }
@@ -150,6 +153,10 @@ pub struct ShardCluster {
     clients: u64,
     calls: ClientHistory<Kv>,
     moves: Rc<RefCell<Moves>>,
+    /// The limit with which the servers of groups boot.
+    max_raft_state: Rc<Cell<Option<usize>>>,
+    /// The values that clerks replace, if this run is the twin of another.
+    substitution: Option<Rc<Substitution>>,
 }
 
 /// A shard master: its servers, and the operations of its clients.
@@ -163,15 +170,23 @@ impl ShardCluster {
     pub fn new(nodes: ShardImpl, setup: Setup, seed: u64, trace: Trace) -> Self {
         let network = setup.network.clone();
         let mut simulation = Simulation::new(seed, network, nodes.codec, trace, setup.limits);
-        let monitor = ShardMonitor::default();
+        let monitor = ShardMonitor::new(nodes.is_reference);
         let moves = Rc::clone(&monitor.moves);
         if setup.monitors && setup.across_groups {
             simulation.add_observer(Box::new(monitor));
         }
-        let (masters, groups) = (Vec::new(), BTreeMap::new());
-        let calls = ClientHistory::new(Kv);
-        let mut cluster =
-            Self { nodes, simulation, setup, masters, groups, clients: 0, calls, moves };
+        let mut cluster = Self {
+            nodes,
+            simulation,
+            max_raft_state: Rc::new(Cell::new(setup.config.max_raft_state)),
+            setup,
+            masters: Vec::new(),
+            groups: BTreeMap::new(),
+            clients: 0,
+            calls: ClientHistory::new(Kv),
+            moves,
+            substitution: None,
+        };
         cluster.add_master();
         cluster
     }
@@ -206,7 +221,9 @@ impl ShardCluster {
         let monitor = self.simulation.next_cluster(self.setup.servers, self.setup.monitors);
         let monitor = monitor.with_max_raft_state(limit).named(format!("group {}", gid.get()));
         let (group, masters) = (self.nodes.group, self.masters[0].servers.clone());
+        let max_raft_state = Rc::clone(&self.max_raft_state);
         let boot = move |cx: &mut Cx<'_>, servers: &[NodeId]| {
+            let config = rsm::Config { max_raft_state: max_raft_state.get(), ..config.clone() };
             group(cx, &GroupInfo { gid, servers, masters: &masters, shards }, &config)
         };
         self.groups.insert(gid, self.simulation.boot(monitor, Box::new(boot)));
@@ -297,6 +314,19 @@ impl Testbed for ShardCluster {
         if !gids.is_empty() {
             self.moves.borrow().add_to(report, &gids, self.world().now());
         }
+    }
+
+    fn examine(run: &ShardLab, twin: &loss::Twin<'_>, report: &mut Report) -> Option<String> {
+        let failure = report.outcome.as_mut().err()?;
+        if failure.kind() == FailureKind::Unsafe {
+            wrong_owner::explain(run, &report.trace, failure);
+            return None;
+        }
+        loss::prove(run, twin, failure)
+    }
+
+    fn shard_of(&self, key: &str) -> Option<String> {
+        Some(shardkv::shard_of(key, self.setup.shards.into()).to_string())
     }
 
     fn event_counts(&self) -> EventCounts {

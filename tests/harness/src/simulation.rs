@@ -1,6 +1,8 @@
 //! Runs nodes in a simulated world, checks every step, and keeps the first failure.
 
 mod cluster_monitor;
+mod crash_of_all;
+pub(crate) mod printed;
 pub mod progress;
 mod recording_raft;
 mod replica;
@@ -19,7 +21,8 @@ use crate::node::{AnyMessage, Cx, Node};
 use crate::panics::throw;
 use crate::property::NoProgress;
 use crate::{Failure, Outcome};
-use labrpc::{Codec, Network, NodeId, Rng, SimTime, Trace, World};
+use labrpc::{Codec, Network, NodeId, Record, Rng, SimTime, Trace, World};
+use printed::Printed;
 use progress::ProgressCounter;
 use raft::{Status, View};
 use state_history::{Cluster, StateHistory, StateRecorder};
@@ -87,6 +90,7 @@ pub struct Simulation {
     checks_durability_every_step: bool,
     requires_views: bool,
     progress: Option<ProgressCounter>,
+    printed: Printed,
     rng: Rng,
 }
 
@@ -102,6 +106,7 @@ impl Simulation {
     ) -> Self {
         let mut world = World::with_codec(seed, network, codec);
         world.explain_panics(false); // The harness catches and reports them.
+        let printed = Printed::new(&trace);
         world.set_trace(trace);
         Self {
             world,
@@ -113,6 +118,7 @@ impl Simulation {
             checks_durability_every_step: false,
             requires_views: false,
             progress: None,
+            printed,
             rng: Rng::stream(seed, [2, 0, 0]),
         }
     }
@@ -132,7 +138,7 @@ impl Simulation {
     /// Returns a monitor for a cluster of the next `servers` nodes: see [`ClusterMonitor::new`].
     pub(crate) fn next_cluster(&self, servers: usize, monitors: bool) -> ClusterMonitor {
         let ids = (self.world.ids().count()..).take(servers).map(|it| NodeId::new(it as u16));
-        ClusterMonitor::new(ids.collect(), monitors, self.world.seed())
+        ClusterMonitor::of_any_design(ids.collect(), monitors, self.world.seed())
     }
 
     /// Adds the monitor of the [next cluster](Self::next_cluster), boots its servers, and returns them.
@@ -149,6 +155,16 @@ impl Simulation {
     /// Drops the monitors of all clusters, with all that they have seen.
     pub(crate) fn drop_monitors(&mut self) {
         self.clusters.clear();
+    }
+
+    /// Forgets the failure and all checks, so that another script can go on for this long.
+    pub(crate) fn resume(&mut self, time: Duration) {
+        self.drop_monitors();
+        self.observers.clear();
+        (self.failure, self.recorder) = (None, None);
+        self.limits.time = self.world.now().since(SimTime::ZERO) + time;
+        self.limits.steps = self.world.totals().steps + Limits::default().steps / 10;
+        self.world.set_trace(Trace::off());
     }
 
     /// Adds an observer of every step.
@@ -258,6 +274,7 @@ impl Simulation {
 
     /// Checks the step that the world has just made, if it made one.
     fn observe(&mut self) {
+        self.printed.keep(&self.world);
         let Some(id) = self.world.stepped() else { return };
         if let Some(recorder) = &mut self.recorder {
             recorder.record(&self.world, &self.clusters, id);
@@ -265,6 +282,8 @@ impl Simulation {
         if let Err(failure) = self.check_step(id) {
             self.fail(failure);
         }
+        // Monitors boot copies of servers, which may print too.
+        self.printed.discard();
     }
 
     fn check_step(&mut self, id: NodeId) -> Outcome {
@@ -356,6 +375,16 @@ impl Simulation {
     /// Returns the world.
     pub fn world(&self) -> &World<Node> {
         &self.world
+    }
+
+    /// Returns the trace, with what the nodes have printed.
+    pub(crate) fn trace(&self) -> Vec<Record> {
+        self.printed.merge(&self.world)
+    }
+
+    /// Returns the monitors of all clusters.
+    pub(crate) fn clusters(&self) -> &[ClusterMonitor] {
+        &self.clusters
     }
 
     /// Returns the monitor of a cluster.

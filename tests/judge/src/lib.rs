@@ -13,6 +13,7 @@ use harness::run::{Monitors, Options, Report};
 use harness::{panics, viewer};
 use labrpc::Trace;
 use protocol::{Request, Response, Task};
+use scenarios::internal::decided_runs;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
@@ -51,6 +52,8 @@ fn handle_request(catalogue: &Catalogue) -> io::Result<()> {
         response.text = text(&report, &task);
         let simulated = report.simulated.as_nanos() as u64;
         response.digest = (report.fingerprint, simulated, report.totals.steps);
+        response.skipped = report.skipped().map(str::to_string);
+        response.runs = decided_runs(&report);
         response.backtrace.clone_from(&report.backtrace);
         response.failure = report.outcome.err().map(|it| (it.property.clone(), it.to_string()));
     }

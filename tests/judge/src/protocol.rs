@@ -45,6 +45,10 @@ pub struct Response {
     pub missing: Vec<String>,
     /// The violated property and a description, or `None` if the run passed.
     pub failure: Option<(String, String)>,
+    /// Why a run that has passed has no verdict.
+    pub skipped: Option<String>,
+    /// How many runs of an adversary were decided, and how many were planned.
+    pub runs: Option<(u64, u64)>,
     /// The run's fingerprint, its simulated time in nanoseconds, and its number of steps.
     pub digest: (u64, u64, u64),
     /// The trace with one record per line, or the page; empty for other tasks.

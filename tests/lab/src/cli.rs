@@ -25,10 +25,13 @@ mod diff;
 mod explain;
 mod fuzz;
 mod grade;
+mod limits;
 mod list;
 mod parts;
 mod play;
 mod pool;
+#[cfg(unix)]
+mod printed;
 mod replay;
 mod results;
 mod run;
@@ -38,6 +41,7 @@ mod search;
 pub mod testing;
 mod text;
 mod toolkit;
+mod verdicts;
 mod watchdog;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};

@@ -87,6 +87,7 @@ pub use harness::kv_cluster::Lab3;
 pub use harness::kvsrv_cluster::ReferenceRsm;
 pub use harness::kvsrv_cluster::{MovesLab, OnceLab, RsmLab, VersionsLab};
 pub use harness::node::{GroupStatus, KvClerk, LabServer, MasterClerk};
+pub use harness::raft_cluster::NeverCloned;
 pub use harness::shard_cluster::{GroupInfo, Lab4A, Lab4B};
 #[cfg(feature = "reference-shards")]
 pub use harness::shard_cluster::{MasterClerkNode, ReferenceShardKv, ShardClerkNode};

@@ -14,7 +14,8 @@
 //! | [`tap`] | keeps the messages that can arrive again |
 //! | [`story`] | says what has happened |
 //!
-//! The steps of a run are recorded. After a failure, the run is repeated with ever fewer of them.
+//! The steps of a run are recorded. If a failure is traced, the run is repeated with ever fewer of
+//! them. Without a trace it isn't, so that nothing delays or replaces the verdict.
 
 mod executor;
 mod load;
@@ -24,10 +25,11 @@ mod step;
 mod story;
 mod tap;
 
+use crate::internal::{DECIDED_RUNS, PLANNED_RUNS};
 use executor::Executor;
-use harness::internal::{UNDECIDED, will_stop};
+use harness::internal::{UNDECIDED, run_and_examine, will_stop};
 use harness::property::{FailureKind, NoProgress, Rule, Skipped};
-use harness::run::{Options, Report, Testbed, run_script};
+use harness::run::{Options, Report, Testbed};
 use harness::scenario::Scenario;
 use harness::script::Script;
 use harness::{ENDLESS, NOT_WRITTEN, Outcome};
@@ -35,6 +37,7 @@ use labrpc::{Rng, Trace};
 use load::{Load, Values};
 use moves::Mover;
 use service::Subject;
+use std::cell::Cell;
 use std::rc::Rc;
 use step::Numbered;
 use story::Story;
@@ -81,8 +84,8 @@ async fn script<C: Testbed>(
     executor.finish().await
 }
 
-/// Makes all runs of one seed. Returns the report of a shrunk failure, or else the sums of all runs
-/// with the trace of the last.
+/// Makes all runs of one seed. Returns the report of a failure, or else the sums of all runs with
+/// the trace of the last.
 pub fn run<C: Testbed>(
     scenario: Scenario,
     subject: Subject<C>,
@@ -90,13 +93,16 @@ pub fn run<C: Testbed>(
     seed: u64,
     options: &Options,
 ) -> Report {
-    let run = |seed, steps, options: &Options| {
+    let run = |seed, steps: Option<Vec<Numbered>>, options: &Options| {
         let load = Rc::new(Load::draw(seed, subject.max_raft_states));
         let cluster = Scenario { max_raft_state: load.max_raft_state, ..scenario };
-        let testbed = || C::of_scenario(implementation, &cluster, seed, options);
+        let testbed = |options: &Options| C::of_scenario(implementation, &cluster, seed, options);
         let story = Rc::new(Story::new(load.max_raft_state));
-        let report = run_script(scenario, seed, options, testbed, |lab| {
-            Box::pin(script(lab, subject, load, steps, Rc::clone(&story)))
+        // A twin of the run gets a story of its own.
+        let untold = Cell::new(Some(Rc::clone(&story)));
+        let report = run_and_examine(scenario, seed, options, &testbed, &|lab| {
+            let story = untold.take().unwrap_or_default();
+            Box::pin(script(lab, subject, Rc::clone(&load), steps.clone(), story))
         });
         Run { report, story }
     };
@@ -108,10 +114,10 @@ pub fn run<C: Testbed>(
     let runner = |seed, steps| run(seed, steps, &untraced);
     let mut sums = Report::empty(scenario, seed);
     let mut shown = search(&mut sums, subject.runs, &runner);
-    if shown.property().is_some() {
-        shown = shrink(&mut sums, shown, &runner);
-    }
     if (options.trace.is_on() || options.record_states) && shown.property() != Some(ENDLESS) {
+        if shown.property().is_some() {
+            shown = shrink(&mut sums, shown, &runner);
+        }
         let traced = run(shown.report.seed, Some(shown.story.steps()), options);
         if traced.property() == shown.property() {
             shown = traced;
@@ -120,7 +126,7 @@ pub fn run<C: Testbed>(
     let Run { mut report, story } = shown;
     if report.outcome.is_err() {
         story.add_to(&mut report);
-        Report { seed, cpu: sums.cpu, ..report }
+        Report { seed, cpu: sums.cpu, fingerprint: sums.fingerprint, ..report }
     } else if options.record_states {
         // A page has the figures of the run that it shows.
         Report { seed, fingerprint: sums.fingerprint, ..report }
@@ -153,12 +159,15 @@ impl Run {
 fn search(sums: &mut Report, runs: u64, runner: Runner<'_>) -> Run {
     let mut seeds = Rng::stream(sums.seed, [12, 2, 0]);
     let (mut failed, mut passed, mut undecided) = (Vec::new(), None, 0);
+    sums.events.insert(PLANNED_RUNS, runs);
     for _ in 0..runs {
         let mut run = runner(seeds.next_u64(), None);
         add(sums, &run.report);
         if run.property() == Some(UNDECIDED) && undecided < MAX_UNDECIDED {
             undecided += 1;
             run.report.outcome = Ok(());
+        } else {
+            *sums.events.entry(DECIDED_RUNS).or_default() += 1;
         }
         match &run.report.outcome {
             Ok(()) => passed = Some(run),
@@ -210,8 +219,10 @@ fn shrink(sums: &mut Report, mut best: Run, runner: Runner<'_>) -> Run {
             let run = runner(best.report.seed, Some(steps));
             work += run.report.totals.steps;
             sums.cpu += run.report.cpu;
-            if run.property() == best.property() || run.property() == Some(ENDLESS) {
+            if run.property() == best.property() {
                 best = run;
+            } else if run.property() == Some(ENDLESS) {
+                return best;
             }
         }
     }

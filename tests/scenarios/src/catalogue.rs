@@ -79,13 +79,19 @@ impl Case {
         if is_adversary(self.name()) && first.outcome.is_ok() {
             return first;
         }
+        let tells_more = options.trace.is_on() || options.record_states;
         let options = Options { trace: Trace::off(), record_states: false, ..options };
         let second = (self.runner)(seed, &options);
         first.cpu += second.cpu;
         first.checking += second.checking;
-        let is_same = |a: &Report, b: &Report| {
-            (a.fingerprint, a.simulated, a.totals, &a.outcome)
-                == (b.fingerprint, b.simulated, b.totals, &b.outcome)
+        let is_same = |a: &Report, b: &Report| match (&a.outcome, &b.outcome) {
+            (Err(one), Err(other)) if tells_more => {
+                a.fingerprint == b.fingerprint && one.property == other.property
+            }
+            _ => {
+                (a.fingerprint, a.simulated, a.totals, &a.outcome)
+                    == (b.fingerprint, b.simulated, b.totals, &b.outcome)
+            }
         };
         let is_unsafe = |why: &Failure| why.kind() == FailureKind::Unsafe;
         if is_same(&first, &second) || first.outcome.as_ref().is_err_and(is_unsafe) {

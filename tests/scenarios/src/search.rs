@@ -15,9 +15,9 @@ use crate::fuzz::FuzzTarget;
 use crate::suites::Scenario;
 use crate::suites::sessions::connect;
 use deviations::Kind;
-use harness::internal::add_note;
+use harness::internal::{add_note, run_and_examine};
 use harness::property::NoProgress;
-use harness::run::{Options, Report, Testbed, run_script};
+use harness::run::{Options, Report, Testbed};
 use harness::script::{Script, Task};
 use harness::{Outcome, ensure};
 use labrpc::{Event, HeldMessage, NodeId, Record};
@@ -72,10 +72,13 @@ fn case<C: Testbed, F: Future<Output = Outcome> + 'static>(
     deviations: Deviations,
 ) -> Case {
     let runner = move |seed, options: &Options| -> Report {
-        let run = Rc::new(Run { deviations: deviations.clone(), ..Run::default() });
-        let testbed = || C::of_scenario(implementation, &scenario, seed, options);
-        let mut report = run_script(scenario, seed, options, testbed, |lab| {
-            Box::pin(workload(lab, Rc::clone(&run)))
+        let new_run = || Rc::new(Run { deviations: deviations.clone(), ..Run::default() });
+        let run = new_run();
+        // A twin of the run keeps its own count.
+        let first = Cell::new(Some(Rc::clone(&run)));
+        let testbed = |options: &Options| C::of_scenario(implementation, &scenario, seed, options);
+        let mut report = run_and_examine(scenario, seed, options, &testbed, &|lab| {
+            Box::pin(workload(lab, first.take().unwrap_or_else(new_run)))
         });
         report.events.insert(MESSAGES, run.messages.get());
         for note in run.notes.take() {

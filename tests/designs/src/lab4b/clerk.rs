@@ -2,6 +2,7 @@
 
 use super::master::MasterClerk;
 use super::{Cx, Message, Reply};
+use crate::harmless::NUMBERS_REQUESTS;
 use crate::lab4a::{RequestId, retry::Retry};
 use lab::KvClerk;
 use lab::kvraft::kv::Op;
@@ -52,7 +53,11 @@ impl Clerk {
                 retry.start(cx.now);
             }
             if let Some(server) = retry.poll(cx.now) {
-                cx.send(server, Message::Request(self.id, op.clone()));
+                if NUMBERS_REQUESTS.is_active() {
+                    cx.send(server, Message::Numbered(config.num, self.id, op.clone()));
+                } else {
+                    cx.send(server, Message::Request(self.id, op.clone()));
+                }
                 // A group that has left may never reply.
                 if retry.ends_round() {
                     self.master.maybe_query(cx, None);

@@ -347,7 +347,10 @@ impl Process for Group {
                     retry.on_refusal(cx.now, from);
                 }
             }
-            Message::Reply(..) => {}
+            Message::Reply(..)
+            | Message::Parcel(_)
+            | Message::Confirmed(_)
+            | Message::Numbered(..) => {}
         }
         self.advance(cx);
     }

@@ -11,7 +11,7 @@ use lab::scenarios::catalogue::Case;
 use std::ops::Range;
 
 /// The designs whose mistakes are tested only here, because a trial of all scenarios takes long.
-pub const WITHOUT_TRIAL: [&str; 2] = ["lab3_cache", "lab4b_push"];
+pub const WITHOUT_TRIAL: [&str; 3] = ["lab3_cache", "lab4b_push", "lab4b_parcels"];
 
 /// A design, its mistake, a scenario, and the property that the scenario reports.
 type Row = (&'static str, &'static str, &'static str, &'static str);
@@ -58,6 +58,8 @@ const FOUND: &[Row] = &[
     ("lab3_cache", "kv_skips_last_server", "concurrent_3a", "time limit"),
     ("lab3_cache", "kv_no_timeout", "cut_from_leader_3x", "progress"),
     ("lab3_cache", "kv_no_timeout", "unreliable_one_key_3a", "time limit"),
+    ("lab4b_parcels", "deletes_any_parcel", "late_deletion_4x", "no shard is lost"),
+    ("lab4b_parcels", "sends_once", "old_messages_4x", "progress"),
 ];
 
 /// Each of these fails on two default seeds, which costs all points of the scenario.
@@ -91,7 +93,7 @@ const COSTS_ALL_POINTS: &[Row] = &[
     ("lab4b_push", "remembers_refusals", "snapshot_phases_4x", "get"),
     ("lab4b_push", "installs_no_awaited", "snapshot_phases_4x", "progress"),
     ("lab4b_push", "installs_no_parked", "snapshot_phases_4x", "progress"),
-    ("lab4b_push", "saves_no_leaving", "snapshot_phases_4x", "progress"),
+    ("lab4b_push", "saves_no_leaving", "snapshot_phases_4x", "no shard is lost"),
     ("lab4b_push", "master_skips_only_last", "master_requests_4x", "exactly once"),
     ("lab4b_push", "master_repeats_moves", "master_requests_4x", "exactly once"),
     ("lab4b_push", "master_trusts_index", "master_requests_4x", "lost entry"),

@@ -5,16 +5,18 @@ use lab::cli::{Console, main_with};
 use lab::harness::property::FailureKind;
 use lab::harness::run::{Options, Report};
 use lab::kvsrv::{Clerk, Op, Reply, Rpc, StateMachine, Submitted, reference};
-use lab::labrpc::NodeId;
+use lab::labrpc::{Context, Instant, NodeId, Process};
+use lab::raft::Raft;
 use lab::scenarios::catalogue::Case;
-use lab::{Catalogue, ReferenceRsm, RsmLab};
-use std::fs;
+use lab::{Catalogue, KvClerk, Lab3, RecordingRaft, ReferenceRsm, RsmLab, kvraft};
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, thread};
 
 /// Checks that the program prints all these texts, and returns its output.
 #[track_caller]
-fn says(arguments: &str, texts: &[&str]) -> String {
+pub fn says(arguments: &str, texts: &[&str]) -> String {
     let (_, output) = designs(arguments);
     assert!(texts.iter().all(|text| output.contains(text)), "{output}");
     output
@@ -137,6 +139,94 @@ fn the_cpu_time_includes_repeated_runs() {
         let out = String::from_utf8(out).unwrap();
         assert!(out.contains(&format!("{time} of CPU time")), "{out}");
     }
+}
+
+/// The textbook solution, with clerks whose gets return a wrong value. It hangs the first
+/// time that a run is repeated on a thread, as in shrinking.
+struct LiesAndHangs {
+    clerk: kvraft::client::Clerk,
+    lies: bool,
+    hangs: bool,
+}
+
+thread_local! {
+    /// A random number of each clerk that has started on this thread.
+    static CLERKS: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
+    static HAS_HUNG: Cell<bool> = const { Cell::new(false) };
+}
+
+type Cx<'a> = Context<'a, kvraft::common::Message>;
+
+impl Lab3 for LiesAndHangs {
+    type Message = kvraft::common::Message;
+    type Server = kvraft::server::Server<RecordingRaft<Raft>>;
+    type Clerk = Self;
+
+    fn server(cx: &mut Cx<'_>, servers: &[NodeId], config: &kvraft::rsm::Config) -> Self::Server {
+        Self::Server::boot(cx, servers, config)
+    }
+
+    fn clerk(cx: &mut Cx<'_>, servers: &[NodeId]) -> Self {
+        let number = cx.rng.next_u64();
+        let hangs = CLERKS.with_borrow(|all| all.contains(&number)) && !HAS_HUNG.get();
+        CLERKS.with_borrow_mut(|all| all.push(number));
+        Self { clerk: kvraft::client::Clerk::new(cx, servers), lies: false, hangs }
+    }
+}
+
+impl KvClerk for LiesAndHangs {
+    fn start(&mut self, cx: &mut Cx<'_>, op: kvraft::kv::Op) {
+        HAS_HUNG.set(HAS_HUNG.get() || self.hangs);
+        self.lies = matches!(op, kvraft::kv::Op::Get { .. });
+        KvClerk::start(&mut self.clerk, cx, op);
+    }
+
+    fn reply(&self) -> Option<&str> {
+        KvClerk::reply(&self.clerk).map(|reply| if self.lies { "wrong" } else { reply })
+    }
+}
+
+impl Process for LiesAndHangs {
+    type Message = kvraft::common::Message;
+
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Self::Message) {
+        if self.hangs {
+            loop {
+                thread::park();
+            }
+        }
+        self.clerk.on_message(cx, from, message);
+    }
+
+    fn on_wakeup(&mut self, cx: &mut Cx<'_>) {
+        self.clerk.on_wakeup(cx);
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        self.clerk.next_wakeup()
+    }
+}
+
+#[test]
+fn a_hang_while_a_violation_is_shrunk_does_not_replace_it() {
+    let words = "lab replay adversary_3x --seed 0 --step-timeout 1 --until 0.001".split(' ');
+    let mut out = Vec::new();
+    let mut console = Console { out: &mut out, err: &mut Vec::new(), progress: false };
+    main_with(&Catalogue::of_kv::<LiesAndHangs>(), words, &mut console);
+    let out = String::from_utf8(out).unwrap();
+    assert!(out.contains("reason:    linearizability: "), "{out}");
+    // The grader's run has no trace, and never gets to the hang.
+    let catalogue = Catalogue::of_kv::<LiesAndHangs>();
+    let report = catalogue.find("adversary_3x").unwrap().run(0, &Options::default());
+    assert_eq!(report.outcome.unwrap_err().kind(), FailureKind::Unsafe);
+}
+
+#[test]
+fn a_grade_says_how_many_runs_the_adversary_has_decided() {
+    says(
+        "lab4a run adversary_4ax --graded --seeds 2",
+        &["adversary_4ax decided 18 of the 18 runs of its passing seeds."],
+    );
 }
 
 /// A clerk that gives a put up after one round, with `Maybe`. If it `LIES`, its gets also return a

@@ -6,6 +6,7 @@ use crate::rules::Allow;
 use crate::{score, table};
 use clap::{Parser, value_parser};
 use handout::SafetyCap;
+use scenarios::internal::{GRADER_CPU, GRADER_MEMORY};
 use std::path::PathBuf;
 
 const POINTS: &str = "Final points";
@@ -50,11 +51,11 @@ pub struct Arguments {
     #[arg(long, value_name = "WHAT", value_enum)]
     pub allow: Vec<Allow>,
     /// CPU time limit of a run in seconds
-    #[arg(long, value_name = "S", default_value_t = 5)]
+    #[arg(long, value_name = "S", default_value_t = GRADER_CPU.as_secs() as u32)]
     #[arg(value_parser = value_parser!(u32).range(1..=3600))]
     pub cpu: u32,
     /// Memory limit of a run in megabytes
-    #[arg(long, value_name = "MB", default_value_t = 1024)]
+    #[arg(long, value_name = "MB", default_value_t = GRADER_MEMORY as u32)]
     #[arg(value_parser = value_parser!(u32).range(64..))]
     pub memory: u32,
     /// Time limit of a submission in minutes; after it, the remaining runs are skipped

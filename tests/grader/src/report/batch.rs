@@ -6,6 +6,7 @@ use super::text::{Verdict, clean, points, scenarios, short, was_run};
 use crate::grade::{AnyGrade, ScenarioGrade};
 use crate::lab::{AnyLab, all_parts};
 use crate::late::Late;
+use crate::scenario_grader::TESTED_LESS;
 use crate::score::{Score, Scored};
 use crate::{safety, table};
 use scenarios::suites::kvsrv;
@@ -177,6 +178,7 @@ fn status(Scored { folder, grade, score }: &Scored) -> String {
     for cap in &score.caps {
         lines.push(format!("lab {} is capped at {} points", cap.lab.title(), short(cap.limit)));
     }
+    lines.extend(grade.remarks.iter().filter(|it| it.starts_with(TESTED_LESS)).map(|it| text(it)));
     if hidden::text(grade).is_some() {
         let link = address(&hidden::path(folder));
         lines.push(format!("<a href=\"./{link}\">failures on hidden seeds</a>"));

@@ -2,9 +2,16 @@
 //! RPCs" (figure 2).
 //!
 //! After a step that sent a message, a second instance of the server is booted from a copy of the
-//! disk. It must have the same term, vote and log as the running server. This check costs more than
-//! the step itself, so only a random sample of steps is checked, unless a scenario asks for all of
-//! them.
+//! disk, and compared with the running server. This costs more than the step itself, so only a
+//! random sample of steps is checked, unless a scenario asks for all of them.
+//!
+//! For a server of the store, any difference is a bug. In the labs, it is only a suspicion, because
+//! the message may not depend on it. From then on, the cluster must survive a crash of all servers
+//! at each step. A run fails if it wouldn't, in one of two ways:
+//!
+//! 1. An entry is applied, and its client gets a reply. After the crash, a majority lacks the entry,
+//!    or is in an earlier term, in which a deposed leader replaces it. That majority elects a leader.
+//! 2. A server leads. After the crash, a majority is free to vote for another one in the same term.
 
 use crate::property::Unsafe;
 use crate::{Outcome, ensure};
@@ -73,6 +80,11 @@ impl Durability {
         }
     }
 
+    /// Returns whether all steps are checked.
+    pub(crate) fn checks_all(&self) -> bool {
+        matches!(self.steps, CheckedSteps::All)
+    }
+
     /// Compares the state of a server with the state that it would have after a crash.
     pub fn compare(node: NodeId, live: &PersistentState, rebooted: &PersistentState) -> Outcome {
         ensure!(
@@ -86,7 +98,7 @@ impl Durability {
 }
 
 impl PersistentState {
-    fn differences(&self, rebooted: &Self) -> String {
+    pub(crate) fn differences(&self, rebooted: &Self) -> String {
         let vote = |it: Option<NodeId>| it.map_or("none".to_string(), |node| node.to_string());
         let range = |it: &Range<Index>| format!("{}..{}", it.start, it.end);
         let parts = [

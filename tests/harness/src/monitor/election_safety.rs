@@ -1,4 +1,8 @@
 //! "Election safety: at most one leader can be elected in a given term" (figure 3, section 5.2).
+//!
+//! 1. Two leaders of a term each append a command at the next index.
+//! 2. Each passes its consistency check at the other's followers, and commits its own command.
+//! 3. Services apply different commands, so one client's write is missing at some servers.
 
 use super::{Monitor, Step};
 use crate::property::Unsafe;

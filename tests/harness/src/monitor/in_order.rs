@@ -2,6 +2,12 @@
 //! snapshot or, without one, with index 1. If it receives a snapshot later, the snapshot may skip
 //! entries, but must not go back to earlier ones.
 //!
+//! 1. A service misses a command, or gets one twice.
+//! 2. Its server leads, and answers a client from the wrong state.
+//!
+//! A snapshot of the last applied entry changes nothing, so it may come again. A server's own commit
+//! index may be behind what it applies, as it is after a start from a snapshot.
+//!
 //! The Go tests are less strict: they accept an entry that is applied twice, and gaps after a
 //! restart.
 
@@ -20,11 +26,12 @@ pub struct InOrder {
     last: Vec<Last>,
     /// The indexes of the entries that leaders have appended in the step of their election.
     no_ops: Vec<u64>,
+    highest_commit: u64,
 }
 
 impl InOrder {
     pub fn new(servers: usize) -> Self {
-        Self { last: vec![Last::default(); servers], no_ops: Vec::new() }
+        Self { last: vec![Last::default(); servers], no_ops: Vec::new(), highest_commit: 0 }
     }
 }
 
@@ -34,6 +41,8 @@ impl Monitor for InOrder {
         if step.became_leader() && step.status.last.term == step.status.term {
             self.no_ops.push(step.status.last.index.get());
         }
+        let commit = step.status.commit.get();
+        self.highest_commit = self.highest_commit.max(commit);
         let is_no_op = |index| {
             let entry = step.view.and_then(|view| view.entry(step.disk, Index::new(index)));
             entry.is_some_and(|(_, command)| command.is_empty()) || self.no_ops.contains(&index)
@@ -50,7 +59,7 @@ impl Monitor for InOrder {
             };
             if record.is_snapshot {
                 ensure!(
-                    index > last.index,
+                    index >= last.index,
                     Unsafe::InOrderApply,
                     "{node} applied a snapshot up to entry {index} after {}",
                     previous()
@@ -70,16 +79,14 @@ impl Monitor for InOrder {
                     previous(),
                     last.index + 1
                 );
+                ensure!(
+                    index <= self.highest_commit,
+                    Unsafe::ApplyOnlyWhatIsCommitted,
+                    "{node} applied entry {index}, but its commit index is {commit}"
+                );
             }
             last.index = index;
         }
-        let commit = step.status.commit.get();
-        ensure!(
-            last.index <= commit,
-            Unsafe::ApplyOnlyWhatIsCommitted,
-            "{node} applied entry {}, but its commit index is {commit}",
-            last.index
-        );
         Ok(())
     }
 }

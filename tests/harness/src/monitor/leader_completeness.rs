@@ -1,6 +1,9 @@
 //! "Leader completeness: if a log entry is committed in a given term, then that entry will be
 //! present in the logs of the leaders for all higher-numbered terms" (figure 3, section 5.4.3).
 //!
+//! 1. A server commits an entry, and its client gets a reply.
+//! 2. The leader of a later term lacks the entry, and replaces it on all servers.
+//!
 //! Because of log matching, a leader that has the last committed entry has all committed entries,
 //! so only the last one is checked. There are two checks:
 //!

@@ -1,7 +1,11 @@
 //! "Log matching: if two logs contain an entry with the same index and term, then the logs are
 //! identical in all entries up through the given index" (figure 3, section 5.3).
 //!
-//! This holds if any two entries with the same index and term have equal commands, and if the
+//! 1. Two logs have the same entry, but differ in its command or before it.
+//! 2. One of the servers leads. Its consistency check passes at that entry, so it repairs nothing.
+//! 3. Both servers apply their own commands.
+//!
+//! The property holds if any two entries with the same index and term have equal commands, and if the
 //! entries just before the two have equal terms. So the monitor keeps one table of the entries of
 //! all servers, and compares each entry with this table when a server writes it. The last entry
 //! of a snapshot counts as the entry before the log, so a new snapshot is compared too.
@@ -81,10 +85,11 @@ impl Monitor for LogMatching {
             return Ok(());
         }
         let (held, last_included) = (view.log(), view.last_included());
-        if step.before.is_none() || step.disk.writes().snapshot {
+        let from = step.log_changed_from();
+        if step.disk.writes().snapshot || from.is_some_and(|it| it <= held.start.get()) {
             self.check_snapshot(step, view)?;
         }
-        let Some(from) = step.log_changed_from() else { return Ok(()) };
+        let Some(from) = from else { return Ok(()) };
         let start = held.start.max(Index::new(from));
         let mut previous = if start > held.start {
             view.entry(step.disk, start.prev()).map(|(term, _)| term)

@@ -1,69 +1,127 @@
-//! A server's term never decreases, not even in a crash. Its vote never changes within a term. Its
-//! commit index never decreases until it restarts (figure 2). A server that has
-//! [lost its disk](raft::prepare_to_rejoin) begins anew. If a server takes steps during syncs, a
-//! crash can take it back to the last term and vote that were durable.
+//! A server keeps the promises of its term: it votes for one other server at most, and never returns
+//! to a term before its vote or its last entry (figure 2).
+//!
+//! 1. A server votes for one candidate, and then for another in the same term.
+//! 2. Each has a bare majority with that vote, so the term gets two leaders.
+//!
+//! A server that returns to an earlier term can do the same. It also lets a deposed leader replace
+//! entries that it has acknowledged.
+//!
+//! These changes are harmless: a term that the server has only heard of is lost in a crash, a
+//! candidate gives its own vote away before it wins, and a vote changes to the elected leader. A
+//! crash may also undo a vote whose step wrote nothing, because the reply may wait for a later
+//! write. If it doesn't wait, the check of [durability](super::Durability) fails.
+//!
+//! As a rule of the lab, the commit index never decreases until a restart.
 
 use super::{Monitor, Step};
 use crate::property::{Rule, Unsafe};
 use crate::{Outcome, ensure};
 use labrpc::NodeId;
-use raft::{Index, Term};
+use litemap::LiteMap;
+use raft::{Term, View};
+
+/// A vote that has helped or may help a candidate to win.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Vote {
+    term: Term,
+    candidate: NodeId,
+}
 
 #[derive(Clone, Copy, Default)]
-struct Last {
-    life: u32,
-    term: Term,
-    voted_for: Option<NodeId>,
-    commit: Index,
-    /// The last term and vote that were known to be durable.
-    durable: (Term, Option<NodeId>),
+struct Votes {
+    latest: Option<Vote>,
+    /// Whether the latest vote has been written, though perhaps not synced.
+    is_written: bool,
+    /// The latest vote that a crash must not undo.
+    durable: Option<Vote>,
 }
 
 pub struct Monotone {
-    last: Vec<Last>,
+    votes: Vec<Votes>,
+    leaders: LiteMap<Term, NodeId>,
 }
 
 impl Monotone {
     pub fn new(servers: usize) -> Self {
-        Self { last: vec![Last::default(); servers] }
+        Self { votes: vec![Votes::default(); servers], leaders: LiteMap::new() }
+    }
+
+    /// Returns the vote that a server shows, unless it can't decide an election.
+    fn deciding_vote(&self, step: &Step<'_>) -> Option<Vote> {
+        let term = step.status.term;
+        if step.status.is_leader {
+            return Some(Vote { term, candidate: step.node });
+        }
+        let candidate = step.view.and_then(View::voted_for)?;
+        let vote = Vote { term, candidate };
+        if self.votes[step.server].latest == Some(vote) {
+            return Some(vote);
+        }
+        (candidate != step.node && self.leaders.get(&term) != Some(&candidate)).then_some(vote)
+    }
+
+    fn check_vote(&mut self, step: &Step<'_>) -> Outcome {
+        let (node, term) = (step.node, step.status.term);
+        let shown = self.deciding_vote(step);
+        let votes = &mut self.votes[step.server];
+        let earlier = votes.latest;
+        if shown.is_some() && shown != earlier {
+            votes.latest = shown;
+            votes.is_written = step.status.is_leader || step.disk.writes().count > 0;
+        }
+        if votes.is_written && !step.has_unsynced_state() {
+            votes.durable = votes.latest;
+        }
+        let Some(Vote { term: voted_in, candidate }) = earlier else { return Ok(()) };
+        ensure!(
+            term >= voted_in,
+            Unsafe::MonotoneTerm,
+            "{node} voted for {candidate} in {voted_in}, but its term went back to {term}"
+        );
+        if let Some(now) = shown
+            && term == voted_in
+        {
+            ensure!(
+                now.candidate == candidate,
+                Unsafe::OneVotePerTerm,
+                "{node} voted for {candidate} in {term}, but now its vote in that term is {}",
+                now.candidate
+            );
+        }
+        Ok(())
     }
 }
 
 impl Monitor for Monotone {
     fn after(&mut self, step: &Step<'_>) -> Outcome {
         let (node, status) = (step.node, step.status);
-        let last = &mut self.last[step.server];
+        if step.became_leader() {
+            self.leaders.insert(status.term, node);
+        }
+        let votes = &mut self.votes[step.server];
         if status.term == Term::default() && step.view.is_some_and(|view| !view.may_vote()) {
             // The server has lost its disk.
-            *last = Last::default();
+            *votes = Votes::default();
         }
-        if last.life != step.life {
-            (last.term, last.voted_for) = last.durable;
+        if step.before.is_none() {
+            votes.latest = votes.durable;
         }
-        let (old, new) = (last.term, status.term);
-        ensure!(new >= old, Unsafe::MonotoneTerm, "{node}'s term went from {old} back to {new}");
-        let voted_for = step.view.and_then(raft::View::voted_for);
-        if step.view.is_some()
-            && new == old
-            && let Some(before) = last.voted_for
-        {
-            ensure!(
-                voted_for == Some(before),
-                Unsafe::OneVotePerTerm,
-                "{node} voted for {before} in {new}, but now its vote in that term is {}",
-                voted_for.map_or("none".to_string(), |id| id.to_string())
-            );
-        }
-        if last.life == step.life {
-            let (old, new) = (last.commit, status.commit);
-            ensure!(
-                new >= old,
-                Rule::MonotoneCommitIndex,
-                "{node}'s commit index went from {old} back to {new}"
-            );
-        }
-        let durable = if step.has_unsynced_state() { last.durable } else { (new, voted_for) };
-        *last = Last { life: step.life, term: new, voted_for, commit: status.commit, durable };
+        self.check_vote(step)?;
+        let Some(before) = step.before else { return Ok(()) };
+        let (old, new) = (before.term, status.term);
+        ensure!(
+            new >= old.min(before.last.term),
+            Unsafe::MonotoneTerm,
+            "{node}'s term went from {old} back to {new}, although it has entry {}",
+            before.last
+        );
+        let (old, new) = (before.commit, status.commit);
+        ensure!(
+            new >= old,
+            Rule::MonotoneCommitIndex,
+            "{node}'s commit index went from {old} back to {new}"
+        );
         Ok(())
     }
 }

@@ -1,9 +1,12 @@
 //! "A log entry is committed once the leader that created the entry has replicated it on a majority
 //! of the servers" (section 5.3).
 //!
-//! When a server's commit index becomes the highest in the cluster so far, a majority of the
-//! servers must have the entry at this index in their logs or snapshots. A server that is down
-//! counts as having it, because its state is unknown.
+//! 1. A server commits an entry that a majority lacks, and its client gets a reply.
+//! 2. That majority elects a leader, which replaces the entry.
+//!
+//! So half of an even number of servers are enough. The check is made when a commit index becomes
+//! the highest in the cluster. A server that is down counts as having the entry, because its state
+//! is unknown.
 
 use super::{Monitor, Step};
 use crate::property::Unsafe;
@@ -28,7 +31,7 @@ impl Monitor for OnMajority {
         let id = LogId { term, index: commit };
         let holders = (step.count_holders)(id);
         ensure!(
-            2 * holders > step.servers,
+            2 * holders >= step.servers,
             Unsafe::CommittedOnAMajority,
             "{} committed entry {id}, but only {holders} of {} servers have it",
             step.node,

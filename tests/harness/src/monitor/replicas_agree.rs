@@ -1,7 +1,11 @@
 //! Servers that have applied the same log entries have the same state (section 2: "each state
 //! machine processes the same sequence of commands and thus produces the same outputs").
 //!
-//! A server is checked after it has taken or loaded a snapshot, and at every sixteenth index. For a snapshot in parts, these
+//! 1. Two servers have applied the same entries, but differ in a value or in a client's session.
+//! 2. A client reads the value, or repeats its write, at one of them.
+//! 3. The other server becomes the leader, and the value changes although no client has written.
+//!
+//! Only servers that show their state are compared. A server is checked after it has taken or loaded a snapshot, and at every sixteenth index. For a snapshot in parts, these
 //! moments aren't those at which Raft sees it: see [`SnapshotsAgree`].
 
 use super::{Digest, Monitor, Step, digest};

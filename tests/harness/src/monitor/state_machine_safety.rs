@@ -3,8 +3,11 @@
 //! 5.4.3).
 //!
 //! [`ClusterMonitor`](crate::simulation::ClusterMonitor) compares the applied commands in every
-//! run. This monitor also compares their terms, because the same command from the leader of another
-//! term is a different entry.
+//! run. This monitor also compares their terms:
+//!
+//! 1. A leader's service remembers the index and the term of a client's command.
+//! 2. The command is applied there with another term, so the service takes it for another's.
+//! 3. It tells the client that the command is lost, and the client's retry is applied too.
 
 use super::{Monitor, Step};
 use crate::property::Unsafe;

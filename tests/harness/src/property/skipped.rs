@@ -7,5 +7,11 @@ properties! {
     Skipped {
         NotReached = "situation not reached",
         PreVote = "doesn't apply with Freedom::PreVote",
+        NoPreVote = "needs a Raft with pre-vote",
+        NoDisk = "needs a disk, because a server restarts",
+        NoSnapshots = "needs snapshots",
+        Traffic = "tests a limit of lab 2 on traffic",
+        SlowRepair = "tests that logs are repaired as fast as lab 2 demands",
+        Figure2 = "tests a rule of figure 2 that only makes elections faster",
     }
 }

@@ -1,43 +1,57 @@
-//! Notices designs that are correct Raft, but that lab 2 allows only if they are declared.
+//! Knows what the Raft under test may do, and notices which freedoms it uses.
 
-use crate::Outcome;
 use crate::node::Node;
+use crate::property::Skipped;
 use crate::simulation::StepObserver;
+use crate::{Outcome, ensure};
 use labrpc::{Kind, NodeId, World};
 use raft::{Freedom, Term};
 use std::cell::Cell;
 use std::rc::Rc;
 
 const PRE_VOTE: &str = "a server sent requests before it began a term, as with pre-vote. This lab \
-                        allows pre-vote only if `Config::pre_vote` is set. Outside grading, a Raft \
-                        can declare `Freedom::PreVote`";
+                        allows pre-vote only if `Config::pre_vote` is set";
 const NO_OP: &str = "a new leader added an entry of its own, a no-op. In this lab, the log has \
-                     entries only for proposed commands. Outside grading, a Raft can declare \
-                     `Freedom::NoOp`";
+                     entries only for proposed commands";
+const ANY_RAFT: &str = "To test a Raft that wasn't written for this lab, use \
+                        `Catalogue::of_any_raft`";
 
 /// The freedoms that the Raft under test may use, and those that it has used.
 pub(super) struct Design {
-    allowed: &'static [Freedom],
+    /// What a Raft from outside the lab declares. `None` for a solution of lab 2.
+    declared: Option<&'static [Freedom]>,
     is_pre_vote_configured: bool,
     has_pre_vote: Cell<bool>,
     has_no_op: Cell<bool>,
+    /// The term in which new servers start.
+    first_term: Cell<Option<Term>>,
     /// The latest term in which each server got a command as the leader.
     proposed_in: Vec<Cell<Term>>,
 }
 
 impl Design {
-    pub fn new(allowed: &'static [Freedom], servers: usize, is_pre_vote_configured: bool) -> Self {
+    pub fn new(
+        declared: Option<&'static [Freedom]>,
+        servers: usize,
+        is_pre_vote_configured: bool,
+    ) -> Self {
         Self {
-            allowed,
+            declared,
             is_pre_vote_configured,
             has_pre_vote: Cell::new(false),
             has_no_op: Cell::new(false),
+            first_term: Cell::new(None),
             proposed_in: vec![Cell::default(); servers],
         }
     }
 
+    pub fn is_of_lab(&self) -> bool {
+        self.declared.is_none()
+    }
+
     pub fn allows(&self, freedom: Freedom) -> bool {
-        self.allowed.contains(&freedom)
+        let must_be_declared = matches!(freedom, Freedom::NoDisk | Freedom::NoSnapshots);
+        self.declared.is_some_and(|declared| !must_be_declared || declared.contains(&freedom))
     }
 
     pub fn has_used(&self, freedom: Freedom) -> bool {
@@ -56,8 +70,7 @@ impl Design {
     pub fn add_causes(&self, facts: &mut String) {
         for &(freedom, cause) in &[(Freedom::PreVote, PRE_VOTE), (Freedom::NoOp, NO_OP)] {
             if self.has_used(freedom) && !self.allows(freedom) {
-                *facts += ". Likely cause: ";
-                *facts += cause;
+                *facts = format!("{facts}. Likely cause: {cause}. {ANY_RAFT}");
             }
         }
     }
@@ -65,10 +78,14 @@ impl Design {
 
 impl StepObserver for Rc<Design> {
     fn after(&mut self, world: &World<Node>, id: NodeId) -> Outcome {
+        let has_forgotten_all = world.life(id) > 0 && self.allows(Freedom::NoDisk);
+        ensure!(!has_forgotten_all, Skipped::NoDisk, "{id} restarts");
         let Some(replica) = world.node(id).and_then(Node::replica) else { return Ok(()) };
         let status = replica.status();
+        let first_term = self.first_term.get().unwrap_or(status.term);
+        self.first_term.set(Some(first_term));
         let has_own_entry = status.is_leader && status.last.term == status.term;
-        if status.term == Term::default() {
+        if status.term == first_term && !status.is_leader {
             let sends_request = world.sent().iter().any(|(_, sent)| sent.kind() == Kind::Request);
             if sends_request && !self.is_pre_vote_configured {
                 self.has_pre_vote.set(true);

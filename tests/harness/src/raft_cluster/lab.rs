@@ -3,7 +3,7 @@
 
 use super::{RaftCluster, RaftImpl, Setup};
 use crate::node::{Cx, Node};
-use crate::property::{NoProgress, Unsafe};
+use crate::property::{NoProgress, Skipped, Unsafe};
 use crate::script::{Script, ServerId};
 use crate::{Failure, Outcome, ensure, fail};
 use labrpc::{CrashPoint, Trace};
@@ -39,8 +39,8 @@ impl RaftLab {
         self.below(1 << 31).to_string().into_bytes()
     }
 
-    /// Returns whether the Raft declares a freedom, and the run isn't graded. Added in version
-    /// 0.7.0.
+    /// Returns whether the Raft may use a freedom. A solution of lab 2 may use none. Any other Raft
+    /// must declare only that it lacks a disk or snapshots. Added in version 0.7.0.
     pub fn allows(&self, freedom: Freedom) -> bool {
         self.cluster().design.allows(freedom)
     }
@@ -55,6 +55,28 @@ impl RaftLab {
     /// in version 0.7.0.
     pub fn adapts_to(&self, freedom: Freedom) -> bool {
         self.allows(freedom) && self.has_used(freedom)
+    }
+
+    /// Returns whether the Raft must follow the rules and limits of lab 2. In a graded run, each
+    /// Raft must. Added in version 0.8.0.
+    pub fn is_of_lab(&self) -> bool {
+        self.cluster().design.is_of_lab()
+    }
+
+    /// Returns the outcome of a check that only a solution of lab 2 must pass. If another Raft fails
+    /// it, the script goes on, and the run is skipped for this reason. Added in version 0.8.0.
+    pub fn demand_of_lab(&self, reason: Skipped, outcome: Outcome) -> Outcome {
+        if outcome.is_ok() || self.is_of_lab() {
+            return outcome;
+        }
+        self.note_skipped(reason);
+        Ok(())
+    }
+
+    /// Returns the property for a script that can't set up its situation. That is a failure only
+    /// for a solution of lab 2, whose reactions the script knows. Added in version 0.8.0.
+    pub fn or_unreached(&self, property: NoProgress) -> &'static str {
+        if self.is_of_lab() { property.name() } else { Skipped::NotReached.name() }
     }
 
     // ---- servers and links -------------------------------------------------------------------
@@ -207,6 +229,14 @@ impl RaftLab {
         Ok(())
     }
 
+    /// Returns the most entries that a leader may have to repair in the log of a connected server.
+    fn backlog(&self) -> u64 {
+        let servers = self.connected();
+        let last = servers.iter().map(|(_, it)| it.last.index).max().unwrap_or_default();
+        let commit = servers.iter().map(|(_, it)| it.commit).min().unwrap_or_default();
+        last.get().saturating_sub(commit.get())
+    }
+
     fn is_agreed(&self, index: u64, command: &[u8], expected: usize) -> bool {
         let cluster = self.cluster();
         let (count, applied) = cluster.n_committed(index);
@@ -215,7 +245,8 @@ impl RaftLab {
 
     /// Proposes a command to the connected servers until a leader accepts it, waits until at least
     /// `expected` servers have applied it, and returns its index. `retry` says what happens if this
-    /// takes longer than two seconds.
+    /// takes longer than two seconds. A Raft from outside the lab gets a second more for each entry
+    /// that a server may lack.
     pub async fn one(
         &self,
         command: impl AsRef<[u8]>,
@@ -224,7 +255,8 @@ impl RaftLab {
     ) -> Outcome<u64> {
         let command = command.as_ref();
         let (began, mut server) = (self.now(), 0);
-        while self.now().since(began) < Duration::from_secs(10) {
+        let seconds = if self.is_of_lab() { 10 } else { 10 + self.backlog() };
+        while self.now().since(began) < Duration::from_secs(seconds) {
             let accepted = (0..self.servers()).find_map(|_| {
                 server = (server + 1) % self.servers();
                 if self.is_connected(server) { self.start(server, command) } else { None }
@@ -247,7 +279,7 @@ impl RaftLab {
         }
         fail!(
             NoProgress::Agreement,
-            "the command {} was not applied by {expected} servers within 10 s",
+            "the command {} was not applied by {expected} servers within {seconds} s",
             command.escape_ascii()
         )
     }

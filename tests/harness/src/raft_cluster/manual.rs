@@ -118,6 +118,11 @@ impl ManualCluster {
         Ok(())
     }
 
+    /// Returns the handle of the script.
+    pub fn lab(&self) -> &RaftLab {
+        &self.lab
+    }
+
     /// Returns the status of a server. A server that crashes is restarted at once.
     pub fn status(&self, server: usize) -> Status {
         self.lab.status(server).expect("all servers are up between two actions")
@@ -137,7 +142,7 @@ impl ManualCluster {
         self.lab.world(|world| world.deliver_held(&sent.message));
         self.lab.simulation().outcome()?;
         if let (Some(before), Some(after)) = (before, Receiver::of(&self.lab, sent.to())) {
-            receipt::check(&self.lab, sent, &before, &after)?;
+            self.check_receipt(sent, &before, &after)?;
         }
         self.end_action(sent.to(), Some(sent.sender.term))
     }
@@ -161,7 +166,8 @@ impl ManualCluster {
             let is_accepted =
                 self.lab.start(server, self.commands.to_string().as_bytes()).is_some();
             let is_refused = !is_accepted && self.lab.is_up(server);
-            ensure!(!is_refused, NoProgress::AcceptsCommands, "leader n{server} refused a command");
+            let property = self.lab.or_unreached(NoProgress::AcceptsCommands);
+            ensure!(!is_refused, property, "leader n{server} refused a command");
             self.end_action(server, None)?;
         }
         Ok(())
@@ -239,7 +245,7 @@ impl ManualCluster {
             let wait = self.time_to_timer(server).filter(|wait| waited + *wait <= LONGEST_WAIT);
             let Some(wait) = wait else {
                 fail!(
-                    NoProgress::Progress,
+                    self.lab.or_unreached(NoProgress::Progress),
                     "n{server} heard nothing for 10 s, but did not {should}"
                 );
             };
@@ -322,14 +328,16 @@ impl ManualCluster {
         self.await_message(leader, follower)?;
         let Some(sent) = self.new[leader][follower].last().cloned() else { return Ok(()) };
         self.deliver(&sent)?;
-        let old = self.history[leader].len();
+        let (old, term) = (self.history[leader].len(), self.status(leader).term);
         for _ in 0..20 {
             self.let_time_pass(follower, Config::default().heartbeat)?;
             self.deliver(&sent)?;
         }
         let asks = |it: &Rc<Sent>| it.from() == follower && it.message.kind() == Kind::Request;
+        // Outside the lab, a follower's request can also ask for entries.
+        let has_campaigned = self.lab.is_of_lab() || self.status(follower).term > term;
         ensure!(
-            !self.history[leader][old..].iter().any(asks),
+            !has_campaigned || !self.history[leader][old..].iter().any(asks),
             NoProgress::StableLeader,
             "n{follower} asked for votes, although it got a message of leader n{leader} at each \
              heartbeat. Each append and snapshot of the current term makes its receiver a \
@@ -369,7 +377,7 @@ impl ManualCluster {
             }
         }
         fail!(
-            NoProgress::Replication,
+            self.lab.or_unreached(NoProgress::Replication),
             "n{follower} lacks entries of n{leader} after {most} requests"
         )
     }
@@ -394,6 +402,9 @@ impl ManualCluster {
                 self.round_trip(leader, follower)?;
             }
         }
-        fail!(NoProgress::Agreement, "a majority has entry {last}, but n{leader} doesn't commit it")
+        fail!(
+            self.lab.or_unreached(NoProgress::Agreement),
+            "a majority has entry {last}, but n{leader} doesn't commit it"
+        )
     }
 }

@@ -2,12 +2,13 @@
 
 use crate::Failure;
 use crate::node::{LabServer, RaftServer};
-use crate::property::Unsafe;
+use crate::property::{Rule, Unsafe};
 use crate::simulation::{ApplyRecords, RecordingRaft, Replica};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Process};
 use raft::{Applied, Config, Consensus, Index, LogId, NotLeader, Status, View};
 use std::fmt::Debug;
+use std::mem;
 
 /// What the service does with committed commands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,11 +70,20 @@ impl<R: Consensus> Server<R> {
 
     /// Applies the entries that the Raft has committed, and takes snapshots when they are due.
     fn apply(&mut self, cx: &mut Context<'_, R::Message>) {
+        let mut has_repeated_snapshot = false;
         while let Some(applied) = self.raft.next_applied(cx.disk) {
             let (id, is_snapshot, bytes) = match applied {
                 Applied::Command { id, command } => (id, false, command),
                 Applied::Snapshot { last, state } => (last, true, state),
             };
+            if is_snapshot && id.index == self.last {
+                if mem::replace(&mut has_repeated_snapshot, true) {
+                    let facts = format!("{} returns its snapshot of {id} again and again", cx.me);
+                    self.error.get_or_insert_with(|| Failure::new(Rule::SnapshotInstalled, facts));
+                    return;
+                }
+                continue;
+            }
             if id.index <= self.last {
                 // A Raft that repeats an entry may do so for ever, so stop here.
                 let facts =

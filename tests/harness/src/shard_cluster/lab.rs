@@ -67,7 +67,12 @@ impl ShardLab {
         self.rng(|rng| rng.shuffle(&mut masters));
         let number = self.cluster().clients;
         self.cluster_mut().clients += 1;
-        Client { id: self.world(|world| world.add(move |cx| boot(cx, &masters))), number }
+        let substitution = self.cluster().substitution.clone();
+        let boot = move |cx: &mut Cx<'_>| match &substitution {
+            Some(substitution) => substitution.wrap(boot(cx, &masters)),
+            None => boot(cx, &masters),
+        };
+        Client { id: self.world(|world| world.add(boot)), number }
     }
 
     /// Sends a request to the master, records it in the history, and returns the reply. Never

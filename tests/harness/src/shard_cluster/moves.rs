@@ -66,6 +66,8 @@ impl Change {
 #[derive(Default)]
 pub struct Moves {
     changes: Vec<Change>,
+    /// The first thing that the groups have shown, and that the reference never does.
+    pub first_finding: Option<Failure>,
 }
 
 impl Moves {
@@ -96,6 +98,13 @@ impl Moves {
             add_note(&mut report.trace, change.note(SHARDS_NOTE, change.text()));
         }
         let Err(failure) = &mut report.outcome else { return };
+        if let Some(Failure { facts, event, nanos, .. }) = &self.first_finding {
+            let seconds = *nanos as f64 / 1e9;
+            let _ = write!(
+                failure.facts,
+                "\npossible cause, by `group_status` at {seconds:.3} s (event {event}): {facts}"
+            );
+        }
         if !failure.is_timeout() {
             return;
         }

@@ -28,7 +28,7 @@ impl ShardImpl {
 
     /// Selects the reference solution of lab 4B.
     pub fn reference() -> Self {
-        Self { refuses_other_servers: true, ..Self::of_store::<ReferenceShardKv<raft::Raft>>() }
+        Self { is_reference: true, ..Self::of_store::<ReferenceShardKv<raft::Raft>>() }
     }
 }
 

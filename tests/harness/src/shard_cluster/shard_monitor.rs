@@ -2,6 +2,10 @@
 //!
 //! The state of a group is that of the server that has applied the most log entries. The other
 //! servers will apply the same entries, so they can't contradict this state.
+//!
+//! `GroupStatus` can't express all safe designs. For example, a shard may travel in parts or through
+//! a third group, and its old owner may forward requests. So only the reference fails for what this
+//! monitor finds. For any other solution, the first finding is added to a later failure.
 
 use super::moves::Moves;
 use crate::node::{GroupStatus, Node};
@@ -18,6 +22,7 @@ use std::rc::Rc;
 /// Checks all groups of a store.
 #[derive(Default)]
 pub(super) struct ShardMonitor {
+    is_of_reference: bool,
     groups: LiteMap<Gid, Group>,
     /// All configurations that any group has reached.
     configs: LiteMap<u64, Config>,
@@ -52,8 +57,15 @@ impl StepObserver for ShardMonitor {
     fn after(&mut self, world: &World<Node>, id: NodeId) -> Outcome {
         let Some(status) = world.node(id).and_then(Node::group_status) else { return Ok(()) };
         let outcome = self.check(id, world.life(id), &status);
-        self.moves.borrow_mut().record(world, id, status);
-        outcome
+        let mut moves = self.moves.borrow_mut();
+        moves.record(world, id, status);
+        if self.is_of_reference {
+            return outcome;
+        }
+        if let Err(finding) = outcome {
+            moves.first_finding.get_or_insert_with(|| finding.or_at(world));
+        }
+        Ok(())
     }
 
     fn event_counts(&self) -> EventCounts {
@@ -62,6 +74,10 @@ impl StepObserver for ShardMonitor {
 }
 
 impl ShardMonitor {
+    pub fn new(is_of_reference: bool) -> Self {
+        Self { is_of_reference, ..Self::default() }
+    }
+
     fn check(&mut self, id: NodeId, life: u32, now: &GroupStatus<'_>) -> Outcome {
         let gid = now.gid;
         let group = self.groups.entry(gid).or_default();

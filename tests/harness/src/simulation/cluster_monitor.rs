@@ -1,5 +1,6 @@
 //! Monitors the servers of one replicated log.
 
+use super::crash_of_all::CrashOfAll;
 use super::view::require_view;
 use super::{ApplyRecord, Replica, check_view};
 use crate::monitor::{
@@ -32,6 +33,7 @@ pub struct ClusterMonitor {
     /// `None` if monitors are off: see [`new`](Self::new).
     monitors: Option<Vec<Box<dyn Monitor>>>,
     durability: Durability,
+    unsaved_state: UnsavedState,
     snapshots_agree: SnapshotsAgree,
     /// The labs' `maxraftstate`, in bytes.
     max_raft_state: Option<usize>,
@@ -42,6 +44,17 @@ pub struct ClusterMonitor {
     has_parts: bool,
     /// A property whose violation doesn't end the run.
     pub(super) tolerated: Option<&'static str>,
+}
+
+/// What follows if a server sends a message while its memory and its disk differ.
+enum UnsavedState {
+    /// The run fails. The store's servers never do that.
+    Fails,
+    /// The cluster becomes suspect.
+    IsSuspicious,
+    /// Nothing, because the servers have no disks.
+    IsHarmless,
+    Suspect(CrashOfAll),
 }
 
 /// A server after its latest step.
@@ -107,6 +120,7 @@ impl ClusterMonitor {
             snapshots: (0, 0),
             committed: CommittedLog::default(),
             durability: Durability::new(steps),
+            unsaved_state: UnsavedState::Fails,
             snapshots_agree: SnapshotsAgree::default(),
             max_raft_state: None,
             views: None,
@@ -116,9 +130,19 @@ impl ClusterMonitor {
         }
     }
 
+    /// Creates the monitor of servers whose design is unknown.
+    pub(super) fn of_any_design(servers: Vec<NodeId>, monitors: bool, seed: u64) -> Self {
+        Self { unsaved_state: UnsavedState::IsSuspicious, ..Self::new(servers, monitors, seed) }
+    }
+
     /// Creates the monitor of a server that isn't replicated. It checks nothing, but gives the server a name.
     pub(crate) fn of_single(server: NodeId) -> Self {
         Self { has_raft: false, ..Self::new(vec![server], false, 0) }
+    }
+
+    /// Says that the servers save nothing, and never restart.
+    pub(crate) fn without_disks(self) -> Self {
+        Self { unsaved_state: UnsavedState::IsHarmless, ..self }
     }
 
     /// Sets the name of the cluster. The default is `servers`.
@@ -167,6 +191,9 @@ impl ClusterMonitor {
     /// Stops checking durability.
     pub fn skip_durability_checks(&mut self) {
         self.durability = Durability::new(CheckedSteps::None);
+        if let UnsavedState::Suspect(_) = self.unsaved_state {
+            self.unsaved_state = UnsavedState::IsSuspicious;
+        }
     }
 
     /// Requires from now on that servers show the state of their Rafts: see
@@ -273,11 +300,29 @@ impl ClusterMonitor {
         if may_change {
             self.servers[index].durable = None;
         }
-        let log = disk.log();
-        if !world.sent().is_empty() && self.durability.is_due(log.end - log.start) {
-            self.servers[index].check_durability(world, replica, self.has_parts)?;
+        self.check_durability(world, index, replica)
+    }
+
+    fn check_durability(
+        &mut self,
+        world: &World<Node>,
+        index: usize,
+        replica: &dyn Replica,
+    ) -> Outcome {
+        if let UnsavedState::Fails | UnsavedState::IsSuspicious = self.unsaved_state {
+            let server = &mut self.servers[index];
+            let log = world.disk(server.id).log();
+            if world.sent().is_empty() || !self.durability.is_due(log.end - log.start) {
+                return Ok(());
+            }
+            let outcome = server.check_durability(world, replica, self.has_parts);
+            if outcome.is_ok() || matches!(self.unsaved_state, UnsavedState::Fails) {
+                return outcome;
+            }
+            self.unsaved_state = UnsavedState::Suspect(CrashOfAll::new(self.ids()));
         }
-        Ok(())
+        let UnsavedState::Suspect(crash) = &mut self.unsaved_state else { return Ok(()) };
+        crash.after(world, index, &self.committed, self.durability.checks_all())
     }
 
     /// Checks the size of the Raft state on a server's disk. Only entries that the server has
@@ -375,7 +420,11 @@ pub(crate) fn has_entry(world: &World<Node>, id: NodeId, entry: LogId) -> bool {
 }
 
 /// Leaves out the entries before `first`.
-fn persistent_state(replica: &dyn Replica, disk: &Disk, first: Index) -> PersistentState {
+pub(super) fn persistent_state(
+    replica: &dyn Replica,
+    disk: &Disk,
+    first: Index,
+) -> PersistentState {
     let (status, view) = (replica.status(), replica.view());
     let mut entries = Fingerprint::default();
     let log = view.map_or(Index::BEFORE_FIRST..Index::BEFORE_FIRST, raft::View::log);

@@ -75,6 +75,11 @@ impl ProgressCounter {
         self.stop == Some(Position(calls))
     }
 
+    /// Returns whether the run has reached the position at which it has to stop.
+    pub(crate) fn has_stopped(&self) -> bool {
+        self.stop.is_some_and(|Position(stop)| self.calls.load(Ordering::Relaxed) & !ENDED >= stop)
+    }
+
     /// Marks the end of the script.
     pub(crate) fn end(&self) {
         self.calls.fetch_or(ENDED, Ordering::Relaxed);

@@ -7,7 +7,7 @@ use super::Replica;
 use crate::property::Rule;
 use crate::{Outcome, ensure, fail};
 use labrpc::{Disk, NodeId, Persister};
-use raft::{LogId, Status, View};
+use raft::{Status, View};
 
 /// Fails if a server hides the state of its Raft.
 pub fn require_view(id: NodeId, replica: Option<&dyn Replica>) -> Outcome {
@@ -40,10 +40,13 @@ pub fn check_view(id: NodeId, status: Status, view: &dyn View, disk: &Disk) -> O
          between them",
         log.start
     );
+    // A Raft may save its snapshot later, or in another place.
     ensure!(
-        last_included == LogId::BEFORE_FIRST || !disk.snapshot().is_empty(),
+        last_included.index <= status.commit || !disk.snapshot().is_empty(),
         Rule::View,
-        "{id}'s `View::last_included` is {last_included}, but there is no snapshot on its disk"
+        "{id}'s `View::last_included` is {last_included}, but its commit index is {}, and there is \
+         no snapshot on its disk",
+        status.commit
     );
     if log.start < log.end {
         let term = view.entry(disk, last.index).map(|(term, _)| term);

@@ -6,6 +6,7 @@ use harness::run::{Options, Report};
 use harness::{Failure, NOT_DETERMINISTIC, NOT_WRITTEN, Outcome};
 use labrpc::{Record, Trace};
 use scenarios::catalogue::{Case, Catalogue};
+use scenarios::internal::{decided_runs, tell_decided};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -45,6 +46,7 @@ pub fn failures(catalogue: &Catalogue, case: &Case, runs: &[Report]) -> Option<S
 }
 
 /// Returns a line for each reason for which runs of a scenario were skipped, with their seeds.
+/// Also says so if an adversary has decided fewer runs than it had planned.
 pub fn skips(case: &Case, runs: &[Report]) -> String {
     let mut by_reason: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for run in runs {
@@ -57,7 +59,16 @@ pub fn skips(case: &Case, runs: &[Report]) -> String {
         let s = if seeds.len() == 1 { "" } else { "s" };
         let _ = writeln!(text, "{} skipped seed{s} {}: {reason}", case.name(), ranges(seeds));
     }
+    let (decided, planned) = decided_of(runs);
+    if decided < planned {
+        let _ = writeln!(text, "{}", tell_decided(case.name(), decided, planned));
+    }
     text
+}
+
+/// Returns how many runs an adversary has decided in its passing seeds, and how many it had planned.
+pub fn decided_of(runs: &[Report]) -> (u64, u64) {
+    runs.iter().filter_map(decided_runs).fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
 }
 
 /// Returns `passed`, or `failed` and the reason.
@@ -75,6 +86,14 @@ fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Failure) -> S
     // A run in an endless loop would hang again.
     let again = (!is_endless(run)).then(|| TimedRun::of(case, seed).run(&options, STEP_TIMEOUT));
     let calls = again.as_ref().map(|it| it.backtrace.as_slice()).unwrap_or_default();
+    // With a trace, a failure has its story.
+    let is_same = |it: &&Report| {
+        let has_same_property = it.outcome.as_ref().is_err_and(|it| it.property == why.property);
+        it.fingerprint == run.fingerprint && has_same_property
+    };
+    let told = again.as_ref().filter(is_same).and_then(|it| it.outcome.as_ref().err());
+    let differs = again.as_ref().filter(|_| told.is_none());
+    let why = told.unwrap_or(why);
     let replay = catalogue.replay_command(name, seed);
     let mut text = format!("  scenario:  {name}\n  seed:      {seed}\n");
     text.push_str(&reason(why));
@@ -82,8 +101,6 @@ fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Failure) -> S
     let _ = writeln!(text, "  replay:    {replay}");
     let _ = writeln!(text, "  text file: {replay} --trace {name}-{seed}.txt");
     let _ = writeln!(text, "  web page:  {replay} --html {name}-{seed}.html");
-    let differs =
-        again.as_ref().filter(|it| it.fingerprint != run.fingerprint || it.outcome != run.outcome);
     let is_known = why.property == NOT_DETERMINISTIC;
     if let Some(again) = differs.filter(|_| !is_known) {
         let _ = writeln!(

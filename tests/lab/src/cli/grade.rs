@@ -1,8 +1,10 @@
 //! The points that `lab run --graded` prints.
 
+use super::{explain, limits};
 use harness::property::FailureKind;
 use harness::run::Report;
 use scenarios::catalogue::{Case, base_of};
+use scenarios::internal::tell_decided;
 use scenarios::points;
 use std::path::Path;
 use std::{env, fmt, fs};
@@ -15,6 +17,8 @@ pub struct Grade {
     violation: Option<String>,
     /// The grader's objections to the sources and dependencies.
     pub broken_rules: Vec<String>,
+    /// How much the adversaries have tested, and warnings about the grader's limits.
+    pub notes: Vec<String>,
 }
 
 /// What the student's `handout.toml` says about the points after a violation of safety.
@@ -68,12 +72,23 @@ impl Grade {
             Ok(folder) if is_of_student => Cap::around(&folder),
             _ => Cap::None,
         };
-        Self { parts: Vec::new(), cap, violation: None, broken_rules: Vec::new() }
+        Self {
+            parts: Vec::new(),
+            cap,
+            violation: None,
+            broken_rules: Vec::new(),
+            notes: Vec::new(),
+        }
     }
 
     /// Adds the result of a scenario, unless it has no points.
     pub fn add(&mut self, case: &Case, runs: &[Report]) {
         let Some(points) = points::of(case.name()) else { return };
+        self.notes.extend(limits::of_time(case, runs));
+        let (decided, planned) = explain::decided_of(runs);
+        if planned > 0 {
+            self.notes.push(tell_decided(case.name(), decided, planned) + ".");
+        }
         let mut passed = 0;
         for Report { outcome, seed, .. } in runs {
             let Err(why) = outcome else {
@@ -109,6 +124,9 @@ impl fmt::Display for Grade {
             let lines = self.broken_rules.join("\n  ");
             writeln!(f, "The grader refuses this lab, so it gets 0 points:\n  {lines}")?;
             writeln!(f, "The points below count only if you fix that, or your course allows it.")?;
+        }
+        for note in &self.notes {
+            writeln!(f, "{note}")?;
         }
         if self.parts.is_empty() {
             return writeln!(f, "These scenarios have no points.");

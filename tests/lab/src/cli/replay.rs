@@ -104,7 +104,12 @@ pub fn replay(
     let to_stdout = files.are_none();
     let record_states = files.page.is_some() || arguments.timeline.is_some();
     let options = Options { trace: Trace::all(), record_states, ..Options::default() };
-    let report = run.run(&options, Duration::from_secs(arguments.step_timeout));
+    let report = {
+        // If this fails, the printed lines come before the trace.
+        #[cfg(unix)]
+        let _capture = (caller == play::Caller::Main).then(super::printed::Capture::start);
+        run.run(&options, Duration::from_secs(arguments.step_timeout))
+    };
     let shown = selected(&report.trace, arguments);
     for number in &arguments.node {
         if !report.trace.iter().any(|it| it.node.is_some_and(|node| node.index() == *number)) {

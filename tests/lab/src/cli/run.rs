@@ -8,11 +8,12 @@ use super::pool::{Order, Plan, Progress};
 use super::results::ResultsFile;
 use super::text::{count, seeds, stretch, thousands};
 use super::toolkit::{Console, FAILED, Jobs, Stop, WELL};
-use super::{DEFAULT_SEEDS, admission, explain};
+use super::verdicts::VerdictTable;
+use super::{DEFAULT_SEEDS, admission, explain, limits};
 use clap::Args;
 use harness::run::Report;
 use scenarios::catalogue::{Case, Catalogue};
-use scenarios::internal::is_textbook;
+use scenarios::internal::{has_outside_raft, is_textbook};
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -71,7 +72,9 @@ pub fn run(
 
     let start = Stopwatch::now();
     let (mut total, mut failures, mut scenarios) = (Sum::default(), Vec::new(), 0);
-    let is_of_student = !catalogue.is_reference() && !is_textbook(catalogue);
+    let is_of_outsider = has_outside_raft(catalogue) && !arguments.mode.graded;
+    let is_of_student = !catalogue.is_reference() && !is_textbook(catalogue) && !is_of_outsider;
+    let mut verdicts = VerdictTable::default();
     let mut grade = Grade::new(arguments.mode.graded && is_of_student);
     let mut parts = PartTable::new(arguments.numbering.year);
     let (mut replay, mut skips) = (None, String::new());
@@ -93,7 +96,10 @@ pub fn run(
             total.add_cost(run);
         }
         grade.add(case, &runs);
-        skips += &explain::skips(case, &runs);
+        verdicts.add(case.name(), &runs);
+        if !is_of_outsider {
+            skips += &explain::skips(case, &runs);
+        }
         writeln!(console.out, "{}", table_row(name_width, case, &sum))?;
         failures.extend(explain::failures(catalogue, case, &runs));
         Ok(console.out.flush()?)
@@ -114,7 +120,12 @@ pub fn run(
     }
     let summary = total.summary(scenarios, failures.len());
     let figures = total.figures(plan.seeds_per_case(), elapsed);
-    print_end(&parts, &summary, &figures, replay, console)?;
+    let table = if is_of_outsider {
+        Some(verdicts.to_string())
+    } else {
+        parts.has_several_parts().then(|| parts.to_string())
+    };
+    print_end(table, &summary, &figures, replay, console)?;
     if total.runs < plan.runs() && !arguments.fail_fast {
         let skipped = count((plan.runs() - total.runs) as usize, "run");
         writeln!(console.out, "{skipped} skipped after the endless loop")?;
@@ -126,6 +137,7 @@ pub fn run(
     }
     let is_well = total.failed == 0 && grade.broken_rules.is_empty();
     if is_graded {
+        grade.notes.extend(limits::of_memory(plan.jobs));
         write!(console.out, "{grade}")?;
     }
     write!(console.out, "{objection}")?;
@@ -137,16 +149,14 @@ pub fn run(
 
 /// Prints the sums. `replay` is the command for the first failure.
 fn print_end(
-    parts: &PartTable,
+    table: Option<String>,
     summary: &str,
     figures: &str,
     replay: Option<String>,
     console: &mut Console<'_>,
 ) -> Result<(), Stop> {
-    if !parts.has_several_parts() {
-        return Ok(writeln!(console.out, "\n{summary}\n{figures}")?);
-    }
-    writeln!(console.out, "\n{figures}\n\n{parts}\n{summary}")?;
+    let Some(table) = table else { return Ok(writeln!(console.out, "\n{summary}\n{figures}")?) };
+    writeln!(console.out, "\n{figures}\n\n{table}\n{summary}")?;
     if let Some(replay) = replay {
         writeln!(console.out, "Each failure is described above. To replay the first:\n  {replay}")?;
     }

@@ -146,6 +146,26 @@ macro_rules! raft_tests_2x {
     };
 }
 
+/// Creates a `#[test]` for each scenario of the parts 2A to 2X, for a Raft that
+/// [wasn't written for lab 2](crate::Catalogue::of_any_raft). The arguments are those of
+/// [`raft_tests!`]. Added in version 0.8.0.
+///
+/// ```
+/// # use lab::raft::Raft as MyRaft;
+/// lab::any_raft_tests!(MyRaft);
+/// # fn main() {}
+/// ```
+#[macro_export]
+macro_rules! any_raft_tests {
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
+        $crate::numbered_tests! {
+            [lab_2A: names_2a, lab_2B: names_2b, lab_2C: names_2c, lab_2D: names_2d, lab_2X: names_2x]
+            ($crate::Catalogue::of_any_raft::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
+        }
+    };
+}
+
 /// Creates a `#[test]` for each scenario of lab 3, for a type that implements [`Lab3`](crate::Lab3).
 ///
 /// The optional second argument is explained at [`raft_tests!`]. To test your Raft with the reference servers on top of

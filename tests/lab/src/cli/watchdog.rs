@@ -8,6 +8,7 @@
 use super::explain::{LAST_RECORDS, ending};
 use super::toolkit::{Stop, bad};
 use crossbeam_channel::{Receiver, bounded, select, tick, unbounded};
+use harness::internal::has_stopped;
 use harness::run::{Options, Report};
 use harness::simulation::progress::{Position, ProgressCounter};
 use harness::{ENDLESS, Failure};
@@ -96,8 +97,13 @@ impl TimedRun {
         let trace =
             if options.trace.is_on() { options.trace.clone() } else { Trace::last(LAST_RECORDS) };
         let traced = Options { trace, ..options.clone() };
-        let again = self.start(&traced, ProgressCounter::stopping_at(place)).ok()?.wait(timeout);
-        (first.position() == place).then(|| self.explain(again))
+        let second = self.start(&traced, ProgressCounter::stopping_at(place)).ok()?;
+        let again = second.wait(timeout);
+        (first.position() == place).then(|| match again {
+            // A step that hangs while a failure is shrunk or examined doesn't replace that failure.
+            Ok(report) if report.outcome.is_err() && has_stopped(&second.progress) => report,
+            again => self.explain(again),
+        })
     }
 
     /// Returns the report of a run that hangs. `again` is how a repeat of the run ended, which should have stopped before

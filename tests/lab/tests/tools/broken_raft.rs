@@ -268,7 +268,7 @@ fn the_layer_alone_breaks_nothing() {
 #[test]
 fn finds_an_unsaved_vote() {
     finds(Bug::ForgetsVote, "double_vote_2x", "persist before sending");
-    finds(Bug::ForgetsVote, "persist2_2c", "one vote per term");
+    finds(Bug::ForgetsVote, "persist2_2c", "persist before sending");
 }
 
 #[test]

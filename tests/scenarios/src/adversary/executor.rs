@@ -2,9 +2,10 @@
 
 use super::load::{Kind, Load, Request};
 use super::service::{Caller, Layout, Service};
-use super::step::{LinkState, Links, Numbered, Speed, Step, names};
+use super::step::{LinkState, Links, Numbered, Speed, Step};
 use super::story::Story;
 use super::tap::{MessageId, Observer, Sent, Tap};
+use harness::internal::names;
 use harness::node::Node;
 use harness::property::NoProgress;
 use harness::run::Testbed;

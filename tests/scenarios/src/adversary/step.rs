@@ -3,6 +3,7 @@
 
 use super::load::Kind;
 use super::tap::MessageId;
+use harness::internal::names;
 use labrpc::NodeId;
 
 /// A step with its position in the run as it was drawn.
@@ -121,15 +122,4 @@ pub enum Speed {
     Stopped,
     Normal,
     Times(i32),
-}
-
-/// Lists nodes, as in `n0, n2` or `n3-n8`.
-pub fn names(nodes: &[NodeId]) -> String {
-    let mut nodes = nodes.to_vec();
-    nodes.sort_unstable();
-    let is_range = nodes.windows(2).all(|pair| pair[0].index() + 1 == pair[1].index());
-    match nodes[..] {
-        [first, _, .., last] if is_range => format!("{first}-{last}"),
-        _ => nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
-    }
 }

@@ -1,7 +1,7 @@
 //! The steps of a run, and the numbered lines that tell them.
 
-use super::step::{Numbered, names};
-use harness::internal::add_note;
+use super::step::Numbered;
+use harness::internal::{add_note, names};
 use harness::node::Node;
 use harness::property::FailureKind;
 use harness::run::Report;

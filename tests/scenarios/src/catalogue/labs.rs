@@ -29,19 +29,43 @@ mod adversary {
 
 #[cfg(feature = "lab2")]
 mod lab2 {
-    use crate::{catalogue::Catalogue, fuzz::FuzzTarget, suites};
-    use harness::raft_cluster::RaftImpl;
+    use crate::catalogue::{Case, Catalogue};
+    use crate::fuzz::FuzzTarget;
+    use crate::suites::{self, ScenarioScript, part_2x::freedoms::or_recover};
+    use harness::raft_cluster::{RaftCluster, RaftImpl, RaftLab};
+    use harness::run::{Options, Testbed, rerun_with_full_checks, run_script};
+    use std::sync::Arc;
 
     impl Catalogue {
-        /// Returns the scenarios of the parts 2A to 2X, to test the Raft `R`.
+        /// Returns the scenarios of the parts 2A to 2X, to test the Raft `R`. Unless it declares
+        /// [freedoms](raft::Consensus::freedoms), it must follow the rules of lab 2.
         pub fn of_raft<R: raft::Consensus + 'static>() -> Self {
             Self::raft(RaftImpl::of::<R>())
         }
 
+        /// Returns the scenarios of the parts 2A to 2X, to test a Raft that wasn't written for lab
+        /// 2. It must only be safe and make progress. Added in version 0.8.0.
+        pub fn of_any_raft<R: raft::Consensus + 'static>() -> Self {
+            Self::raft(RaftImpl::of_any::<R>())
+        }
+
         pub(super) fn raft(raft: RaftImpl) -> Self {
             let all = suites::lab2().into_iter().chain(suites::lab2x());
-            Self::of(all, raft, FuzzTarget::Raft(raft))
+            Self::new(all.map(|it| case(&it, raft)).collect()).with_fuzzing(FuzzTarget::Raft(raft))
         }
+    }
+
+    fn case(entry: &ScenarioScript<RaftCluster>, raft: RaftImpl) -> Case {
+        let &ScenarioScript { scenario, script } = entry;
+        let run = move |seed, options: &Options| {
+            rerun_with_full_checks(options, |options| {
+                let cluster = || RaftCluster::of_scenario(raft, &scenario, seed, options);
+                run_script(scenario, seed, options, cluster, |lab: RaftLab| {
+                    Box::pin(or_recover(lab.clone(), script(lab)))
+                })
+            })
+        };
+        Case::new(scenario, Arc::new(move |it| RaftCluster::config(&scenario, it)), Arc::new(run))
     }
 }
 

@@ -19,8 +19,9 @@
 
 use super::{FuzzCase, Subject};
 use crate::suites::Scenario;
+use harness::internal::run_and_examine;
 use harness::property::NoProgress;
-use harness::run::{self, Options, Report, Testbed, rerun_with_full_checks};
+use harness::run::{Options, Report, Testbed, rerun_with_full_checks};
 use harness::scenario::ScriptFuture;
 use harness::script::{Script, Task};
 use harness::{Outcome, fail};
@@ -39,7 +40,7 @@ pub(super) fn run_case<C: Testbed>(
 ) -> Report {
     let scenario = Scenario { servers: case.servers, ..subject.scenario() };
     rerun_with_full_checks(options, |options| {
-        run::run_script(scenario, case.seed, options, || cluster(options), &script)
+        run_and_examine(scenario, case.seed, options, &cluster, &script)
     })
 }
 

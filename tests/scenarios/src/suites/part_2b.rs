@@ -2,10 +2,11 @@
 
 use super::background::{agree_on, connect, disconnect, last_index};
 use super::scenarios;
-use harness::property::{NoProgress, Rule, TooSlow};
+use harness::property::{NoProgress, Rule, Skipped, TooSlow};
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
-use harness::{Outcome, ensure, fail};
+use harness::{Failure, Outcome, ensure, fail};
 use raft::Freedom;
+use std::ops::RangeInclusive;
 
 scenarios! { "2b" names_2b, RaftCluster;
     basic_agree_2b: 3 reliable plain, 3 results
@@ -71,7 +72,10 @@ async fn rpc_bytes_2b(lab: RaftLab) -> Outcome {
         let index = lab.one(&command, lab.servers(), Retry::No).await?;
         check_index(&lab, index, expected)?;
     }
-    let bytes = lab.bytes_total() - before;
+    lab.demand_of_lab(Skipped::Traffic, check_crossings(lab.bytes_total() - before))
+}
+
+fn check_crossings(bytes: u64) -> Outcome {
     let crossings = bytes / 5_000;
     ensure!(
         crossings >= 20,
@@ -271,15 +275,22 @@ async fn backup_2b(lab: RaftLab) -> Outcome {
     Ok(())
 }
 
+fn check_rpcs(lab: &RaftLab, rpcs: u64, allowed: RangeInclusive<u64>, purpose: &str) -> Outcome {
+    if allowed.contains(&rpcs) {
+        return Ok(());
+    }
+    let facts = match allowed.into_inner() {
+        (0, most) => format!("{rpcs} RPCs {purpose}, more than {most}"),
+        (least, most) => format!("{rpcs} RPCs {purpose}, not {least} to {most}"),
+    };
+    lab.demand_of_lab(Skipped::Traffic, Err(Failure::new(TooSlow::RpcCount, facts)))
+}
+
 async fn count_2b(lab: RaftLab) -> Outcome {
     let n = lab.servers();
     lab.check_one_leader().await?;
     let elected = lab.rpcs_handled();
-    ensure!(
-        (1..=30).contains(&elected),
-        TooSlow::RpcCount,
-        "{elected} RPCs to elect a leader, not 1 to 30"
-    );
+    check_rpcs(&lab, elected, 1..=30, "to elect a leader")?;
 
     'attempts: for attempt in 0..5 {
         if attempt > 0 {
@@ -293,20 +304,13 @@ async fn count_2b(lab: RaftLab) -> Outcome {
             let command = lab.random_command();
             match lab.start(leader, &command) {
                 Some(id) if id.term == first.term => {
-                    let expected = first.index.get() + i;
-                    ensure!(
-                        id.index.get() == expected,
-                        Rule::Index,
-                        "got {}, not {expected}",
-                        id.index
-                    );
+                    check_index(&lab, id.index.get(), first.index.get() + i)?;
+                    commands.push((id.index.get(), command));
                 }
                 _ => continue 'attempts,
             }
-            commands.push(command);
         }
-        for (i, command) in (1..=10).zip(&commands) {
-            let index = first.index.get() + i;
+        for &(index, ref command) in &commands[..10] {
             match lab.wait(index, n, Some(first.term)).await? {
                 None => continue 'attempts,
                 Some(there) => ensure!(
@@ -320,16 +324,9 @@ async fn count_2b(lab: RaftLab) -> Outcome {
         if (0..n).any(|s| lab.status(s).is_some_and(|status| status.term != first.term)) {
             continue;
         }
-        let agreement = after - before;
-        ensure!(
-            agreement <= 42,
-            TooSlow::RpcCount,
-            "{agreement} RPCs for twelve commands, more than 42"
-        );
+        check_rpcs(&lab, after - before, 0..=42, "for twelve commands")?;
         lab.sleep_ms(1_000).await;
-        let idle = lab.rpcs_handled() - after;
-        ensure!(idle <= 60, TooSlow::RpcCount, "{idle} RPCs in an idle second, more than 60");
-        return Ok(());
+        return check_rpcs(&lab, lab.rpcs_handled() - after, 0..=60, "in an idle second");
     }
     fail!(NoProgress::StableLeader, "the term changed in each of five attempts")
 }

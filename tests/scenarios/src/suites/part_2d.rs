@@ -3,11 +3,11 @@
 
 use super::background::agree_on;
 use super::scenarios;
-use harness::property::Rule;
+use harness::property::{Rule, Skipped};
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::{NodeId, Persister};
-use raft::View;
+use raft::{Freedom, View};
 
 scenarios! { "2d" names_2d, RaftCluster;
     snapshot_basic_2d: 3 reliable snapshots, 2 results
@@ -57,7 +57,38 @@ const LONG_ROUND: u64 = 15;
 /// vote may take 40 bytes.
 const MAX_STATE_BYTES: usize = MAX_ENTRIES as usize * 16 + 40;
 
+/// Ends a script that is about snapshots, if the Raft declares that it has none.
+pub(super) fn require_snapshots(lab: &RaftLab) -> Outcome {
+    ensure!(!lab.allows(Freedom::NoSnapshots), Skipped::NoSnapshots, "the Raft has no snapshots");
+    Ok(())
+}
+
+/// Fails unless a service has got a snapshot from a leader. A Raft from outside the lab may instead
+/// keep the entries that its snapshots cover.
+pub(super) fn check_installed(lab: &RaftLab, facts: &str) -> Outcome {
+    if lab.cluster().snapshots_installed() > 0 {
+        return Ok(());
+    }
+    ensure!(!lab.is_of_lab(), Rule::SnapshotInstalled, "{facts}");
+    // A restart shows whether the Raft has snapshots at all.
+    let cluster = lab.cluster();
+    let has_snapshot = |id| {
+        let (copy, _) = cluster.world().boot_copy(id);
+        copy.replica().is_some_and(|it| it.apply_records().since(0).iter().any(|it| it.is_snapshot))
+    };
+    ensure!(
+        lab.allows(Freedom::NoDisk) || cluster.world().ids().any(has_snapshot),
+        Rule::SnapshotInstalled,
+        "{facts}. If the Raft has no snapshots, declare `Freedom::NoSnapshots`"
+    );
+    lab.note_reached(false);
+    Ok(())
+}
+
 fn check_state_size(lab: &RaftLab) -> Outcome {
+    if !lab.is_of_lab() {
+        return Ok(());
+    }
     let cluster = lab.cluster();
     for id in (0..lab.servers()).map(|server| NodeId::new(server as u16)) {
         let disk = cluster.world().disk(id);
@@ -85,6 +116,7 @@ fn check_state_size(lab: &RaftLab) -> Outcome {
 }
 
 async fn install(lab: RaftLab, absence: Absence) -> Outcome {
+    require_snapshots(&lab)?;
     let n = lab.servers();
     lab.one_random(n, Retry::Yes).await?;
     let mut leader = lab.check_one_leader().await?;
@@ -118,17 +150,18 @@ async fn install(lab: RaftLab, absence: Absence) -> Outcome {
             leader = lab.check_one_leader().await?;
         }
     }
+    if absence == Absence::None {
+        return Ok(());
+    }
     // The Go suite doesn't check whether a server got a snapshot.
-    let installed = lab.cluster().snapshots_installed();
-    ensure!(
-        installed > 0 || absence == Absence::None,
-        Rule::SnapshotInstalled,
-        "a server missed more entries than the others may keep, but got no snapshot"
-    );
-    Ok(())
+    check_installed(
+        &lab,
+        "a server missed more entries than the others may keep, but got no snapshot",
+    )
 }
 
 async fn snapshot_all_crash_2d(lab: RaftLab) -> Outcome {
+    require_snapshots(&lab)?;
     let n = lab.servers();
     lab.one_random(n, Retry::Yes).await?;
     for _ in 0..5 {
@@ -142,6 +175,7 @@ async fn snapshot_all_crash_2d(lab: RaftLab) -> Outcome {
 }
 
 async fn snapshot_init_2d(lab: RaftLab) -> Outcome {
+    require_snapshots(&lab)?;
     let n = lab.servers();
     lab.one_random(n, Retry::Yes).await?;
     // Enough entries for a snapshot.
@@ -152,8 +186,10 @@ async fn snapshot_init_2d(lab: RaftLab) -> Outcome {
     restart_all(&lab);
     lab.one_random(n, Retry::Yes).await?;
     let snapshots = lab.cluster().snapshots_restored();
+    // Outside the lab, a Raft may save a snapshot later, and keep its log until then.
+    lab.note_reached(snapshots > 0);
     ensure!(
-        snapshots >= 2 * n as u64,
+        snapshots >= 2 * n as u64 || !lab.is_of_lab(),
         Rule::SnapshotRestored,
         "{n} servers restarted twice, but restored only {snapshots} snapshots"
     );

@@ -56,21 +56,17 @@ async fn start(
     Ok(groups)
 }
 
-fn check_half(served: usize) -> Outcome {
-    ensure!(
-        served == 5,
-        NoProgress::HalfOfTheShards,
-        "one of two groups serves {served} of ten keys, not 5"
-    );
-    Ok(())
-}
-
 async fn static_shards_4b(lab: ShardLab) -> Outcome {
     let groups = start(&lab, &[0, 1], 10, 20).await?;
     groups.check_all().await?;
     groups.crash(&[1]);
     lab.check_disks()?;
-    check_half(groups.count_served(0).await?)?;
+    let served = groups.count_served(0).await?;
+    ensure!(
+        served == 5,
+        NoProgress::HalfOfTheShards,
+        "one of two groups serves {served} of ten keys, not 5"
+    );
     groups.restart(&[1]);
     groups.check_all().await
 }
@@ -81,7 +77,8 @@ async fn rejection_4b(lab: ShardLab) -> Outcome {
     // Clients ask a second master, which no group uses. Its configuration has only one group.
     let wrong_master = lab.add_master();
     lab.join(lab.admin_of(wrong_master), &[GIDS[0]]).await?;
-    check_half(groups.count_served(wrong_master).await?)
+    // The group may also refuse all keys of such clients, or forward them. No reply may be wrong.
+    groups.count_served(wrong_master).await.map(drop)
 }
 
 async fn join_leave_4b(lab: ShardLab) -> Outcome {

@@ -6,7 +6,6 @@
 
 mod changes;
 mod directed;
-mod loss;
 mod moves;
 mod phases;
 mod random_faults;

@@ -146,6 +146,9 @@ impl PaperRaft {
     }
 
     fn push(&mut self, cx: &mut Cx<'_>, entry: Entry) {
+        if self.design == Design::SavesTermLate {
+            self.save_term_and_vote(cx);
+        }
         cx.disk.append(self.last().index.next().get(), &labgob::encode(&entry));
         recorder::on_write(cx, "entry");
         self.log.push(entry);
@@ -160,6 +163,9 @@ impl PaperRaft {
     /// Saves a snapshot. Keeps the entries after it, or none.
     fn save_snapshot(&mut self, cx: &mut Cx<'_>, last: LogId, state: Bytes, keeps_entries: bool) {
         let first = self.base.index.next();
+        if self.design == Design::SavesTermLate {
+            self.save_term_and_vote(cx);
+        }
         if !keeps_entries && self.design == Design::DropsLogFirst {
             self.truncate(cx, first);
         }
@@ -215,7 +221,8 @@ impl PaperRaft {
         (self.term, self.voted_for, self.role) = (message.term, None, Role::Follower);
         self.pre_voters = None;
         let is_snapshot = matches!(message.body, Body::Snapshot { .. });
-        if !(is_snapshot && self.makes(Mistake::TermOfSnapshotIsNotSaved)) {
+        let forgets = is_snapshot && self.makes(Mistake::TermOfSnapshotIsNotSaved);
+        if !forgets && self.design != Design::SavesTermLate {
             self.save_term_and_vote(cx);
         }
     }
@@ -324,7 +331,11 @@ impl Consensus for PaperRaft {
             base,
             state,
             log: Vec::new(),
-            commit: base.index,
+            commit: if design == Design::BootsWithoutCommit {
+                Index::BEFORE_FIRST
+            } else {
+                base.index
+            },
             applied: Index::BEFORE_FIRST,
             role: Role::Follower,
             voters: Vec::new(),
@@ -356,6 +367,11 @@ impl Consensus for PaperRaft {
             self.adopt_term(cx, &message);
         }
         let Message { term, body } = message;
+        let is_of_leader = term == self.term && matches!(body, Body::Append { .. });
+        if is_of_leader && self.design == Design::VoteNamesLeader && self.voted_for != Some(from) {
+            self.voted_for = Some(from);
+            self.save_term_and_vote(cx);
+        }
         match body {
             Body::RequestVote { last } => self.on_request_vote(cx, from, term, last),
             Body::Vote { granted: true } => self.on_vote(cx, from, term),
@@ -459,7 +475,7 @@ impl Consensus for PaperRaft {
     }
 
     fn view(&self) -> Option<&dyn View> {
-        Some(self)
+        (self.design != Design::HasNoView).then_some(self)
     }
 }
 

@@ -28,7 +28,7 @@ pub const MISTAKES: &[(Mistake, &str, &str)] = {
         (VotesInEarlierTerm, "any_order_2x", "election timer"),
         (VotesForLongerLogOfEarlierTerm, "any_order_2x", "election restriction"),
         (VoteForgetsTermOfSnapshot, "any_order_2x", "election restriction"),
-        (CandidateForgetsVoteWhenItYields, "double_vote_2x", "one vote per term"),
+        (FollowerForgetsVoteWhenItHearsLeader, "any_order_2x", "one vote per term"),
         (HeartbeatTruncates, "any_order_2x", "follower keeps entries"),
         (CommitsUnverifiedEntries, "any_order_2x", "state machine safety"),
         (AcknowledgesWholeLog, "late_messages_2x", "committed on a majority"),
@@ -61,14 +61,19 @@ pub const MISTAKES: &[(Mistake, &str, &str)] = {
 
 #[test]
 fn a_graded_scenario_catches_each_mistake() {
+    let mut wrong = Vec::new();
     for &(mistake, scenario, property) in MISTAKES {
         assert!(points::of(scenario).is_some(), "{scenario} isn't graded");
         // This mistake does harm only if an append can end before the leader's commit index.
         let is_short = mistake == Mistake::CommitsUnverifiedEntries;
         let design = if is_short { Design::OneEntry } else { Design::Figure2 };
         let failure = first_failure(&catalogue(design, Some(mistake)), scenario);
-        assert_eq!(failure.map(|it| it.property).as_deref(), Some(property), "{mistake:?}");
+        let found = failure.map(|it| it.property);
+        if found.as_deref() != Some(property) {
+            wrong.push((mistake, found));
+        }
     }
+    assert_eq!(wrong, []);
 }
 
 /// Runs all scenarios except some. `LAB_SEEDS=300` makes this a long test.
@@ -95,6 +100,35 @@ fn scenarios_that_choose_each_delivery_accept_other_correct_designs() {
             assert_eq!(first_failure(&correct, scenario), None, "{design:?}, {scenario}");
         }
     }
+}
+
+#[test]
+fn monitors_accept_a_memory_and_a_disk_that_differ_harmlessly() {
+    for design in [
+        Design::VoteNamesLeader,
+        Design::YieldingCandidateForgetsVote,
+        Design::SavesTermLate,
+        Design::DropsConflictsInMemory,
+        Design::BootsWithoutCommit,
+    ] {
+        let correct = catalogue(design, None);
+        for scenario in ["persist2_2c", "stale_votes_2x", "deposed_leader_2x", "any_order_2x"] {
+            let outcome = correct.find(scenario).unwrap().run(0, &Options::default()).outcome;
+            assert_eq!(outcome, Ok(()), "{design:?}, {scenario}");
+        }
+    }
+}
+
+#[test]
+fn section_6_does_not_hide_a_candidate_that_ignores_its_leader() {
+    let wrong = catalogue(Design::IgnoresVoteRequests, Some(Mistake::CandidateIgnoresLeader));
+    assert_eq!(first_failure(&wrong, "deposed_leader_2x").unwrap().property, "stable leader");
+}
+
+#[test]
+fn a_slow_back_up_is_named_as_the_cause() {
+    let failure = first_failure(&catalogue(Design::BacksUpByOne, None), "back_up_2x").unwrap();
+    assert!(failure.facts.contains("backs up by one entry for each round trip"), "{failure}");
 }
 
 #[test]

@@ -49,7 +49,7 @@ impl ManualCluster {
 
     /// Lets a server campaign until it leads, or its term is after `term`. Does nothing with
     /// pre-vote, where a server can't raise its term alone.
-    fn campaign_past(&mut self, server: usize, term: Term) -> Outcome {
+    pub fn campaign_past(&mut self, server: usize, term: Term) -> Outcome {
         if self.has_pre_vote() {
             return Ok(());
         }
@@ -78,7 +78,7 @@ impl ManualCluster {
             }
         }
         fail!(
-            NoProgress::OldLeaderStepsDown,
+            self.lab.or_unreached(NoProgress::OldLeaderStepsDown),
             "n{leader} still leads, although n{witness} has a later term. A server must answer a \
              request of an earlier term, and the leader must adopt the term of that reply"
         )
@@ -120,7 +120,7 @@ impl ManualCluster {
             }
         }
         fail!(
-            NoProgress::Election,
+            self.lab.or_unreached(NoProgress::Election),
             "the log of n{candidate} is up-to-date, but {voters:?} don't elect it"
         )
     }

@@ -40,7 +40,8 @@ impl State {
         }
     }
 
-    pub fn is_part_of(&self, other: &Self) -> bool {
-        self.entries().all(|entry| entry.index < other.snapshot.index || other.has(entry))
+    /// Returns each entry after the snapshot, with the term of the entry before it.
+    pub fn links(&self) -> impl Iterator<Item = (LogId, Term)> {
+        self.entries().skip(1).zip(self.entries().map(|previous| previous.term))
     }
 }

@@ -107,7 +107,8 @@ impl ControlledCluster {
     /// and stay [slowed down](Self::slow_down) until links change.
     pub async fn elect(&self, leader: usize, voters: &[usize]) -> Outcome<Term> {
         if !self.try_elect(leader, voters).await {
-            fail!(NoProgress::Election, "n{leader} did not get the votes of {voters:?} in 20 s");
+            let property = self.lab.or_unreached(NoProgress::Election);
+            fail!(property, "n{leader} did not get the votes of {voters:?} in 20 s");
         }
         Ok(self.status_of(leader).term)
     }
@@ -127,7 +128,7 @@ impl ControlledCluster {
         let has_won = self.try_elect_while_slow(leader, voters, &others).await;
         ensure!(
             has_won,
-            NoProgress::Election,
+            self.lab.or_unreached(NoProgress::Election),
             "n{leader} did not get the votes of {voters:?} in 20 s"
         );
         Ok(())
@@ -171,7 +172,10 @@ impl ControlledCluster {
     pub fn propose(&self, leader: usize, command: &str) -> Outcome<Index> {
         match self.lab.start(leader, command.as_bytes()) {
             Some(id) => Ok(id.index),
-            None => fail!(NoProgress::AcceptsCommands, "leader n{leader} refused {command}"),
+            None => fail!(
+                self.lab.or_unreached(NoProgress::AcceptsCommands),
+                "leader n{leader} refused {command}"
+            ),
         }
     }
 
@@ -193,7 +197,7 @@ impl ControlledCluster {
             return Ok(());
         }
         fail!(
-            NoProgress::Replication,
+            self.lab.or_unreached(NoProgress::Replication),
             "the log of n{server} ends at {} after 5 s, not at {index}",
             last()
         )
@@ -202,7 +206,8 @@ impl ControlledCluster {
     /// Waits until `has_occurred` returns true. Fails after 10 s, and names the missing `event`.
     pub async fn wait_until(&self, event: &str, has_occurred: impl FnMut() -> bool) -> Outcome {
         let is_in_time = self.lab.poll(10, 10_000, has_occurred).await;
-        ensure!(is_in_time, NoProgress::Progress, "this did not happen within 10 s: {event}");
+        let property = self.lab.or_unreached(NoProgress::Progress);
+        ensure!(is_in_time, property, "this did not happen within 10 s: {event}");
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use super::freedoms::{double_vote_with_pre_vote, stale_votes_with_pre_vote};
 use crate::suites::background::{agree_on, last_index};
 use harness::property::{NoProgress, Rule, Skipped, Unsafe};
 use harness::raft_cluster::{RaftLab, Retry};
-use harness::{Outcome, ensure};
+use harness::{Failure, Outcome, ensure, fail};
 use labrpc::{Chance, CrashPoint, Network};
 use raft::{Freedom, Term};
 use std::time::Duration;
@@ -13,9 +13,15 @@ use std::time::Duration;
 /// Gives no verdict if a script never reached its situation, unless a forbidden pre-vote is the
 /// cause.
 fn check_reached(lab: &RaftLab, times: u32, facts: &str) -> Outcome {
-    ensure!(times > 0 || !lab.has_used(Freedom::PreVote), Rule::NewTerm, "{facts}");
+    let has_forbidden_pre_vote = lab.is_of_lab() && lab.has_used(Freedom::PreVote);
+    ensure!(times > 0 || !has_forbidden_pre_vote, Rule::NewTerm, "{facts}");
     ensure!(times > 0, Skipped::NotReached, "{facts}");
     Ok(())
+}
+
+/// Fails for a rule that makes elections faster, if the Raft is a solution of lab 2.
+fn miss_rule(lab: &RaftLab, property: NoProgress, facts: String) -> Outcome {
+    lab.demand_of_lab(Skipped::Figure2, Err(Failure::new(property, facts)))
 }
 
 pub(super) async fn double_vote_2x(lab: RaftLab) -> Outcome {
@@ -168,7 +174,12 @@ pub(super) async fn even_split_2x(lab: RaftLab) -> Outcome {
                 "n{server} leads with only two of four servers"
             );
         }
-        cluster.demand_commit_at_most(last, "two of four servers aren't a majority")?;
+        // If an election needs three servers, one of them has the entry. So no client is harmed.
+        if lab.is_of_lab()
+            && let Err(early) = cluster.demand_commit_at_most(last, "only two servers have it")
+        {
+            fail!(Rule::HalfIsNoMajority, "{}", early.facts);
+        }
         cluster.reconnect_and_agree().await?;
     }
     Ok(())
@@ -188,7 +199,7 @@ pub(super) async fn one_way_2x(lab: RaftLab) -> Outcome {
         let steps_down = status.is_some_and(|status| !status.is_leader);
         ensure!(
             steps_down,
-            NoProgress::OldLeaderStepsDown,
+            lab.or_unreached(NoProgress::OldLeaderStepsDown),
             "n{leader} still leads but reaches no server"
         );
         let next = lab.check_one_leader().await?;
@@ -233,7 +244,10 @@ pub(super) async fn slow_network_2x(lab: RaftLab) -> Outcome {
         lab.disconnect(leader);
         lab.sleep_ms(4_000).await;
         let terms = highest().map_or(0, Term::get) - before;
-        ensure!(terms <= 9, NoProgress::SettledElection, "{terms} terms in 4 s, more than 9");
+        if terms > 9 {
+            let facts = format!("{terms} terms in 4 s, more than 9");
+            miss_rule(&lab, NoProgress::SettledElection, facts)?;
+        }
         lab.connect(leader);
         lab.one_random(n, Retry::Yes).await?;
     }
@@ -257,7 +271,7 @@ pub(super) async fn vote_resets_timer_2x(lab: RaftLab) -> Outcome {
         lab.poll(1, 5_000, have_voted).await;
         ensure!(
             have_voted(),
-            NoProgress::Election,
+            lab.or_unreached(NoProgress::Election),
             "n1 and n2 are still in {:?} after 5 s",
             terms()
         );
@@ -266,12 +280,13 @@ pub(super) async fn vote_resets_timer_2x(lab: RaftLab) -> Outcome {
         cluster.connect_only(&[]);
         let voted = terms();
         lab.sleep_ms(120).await;
-        ensure!(
-            terms() == voted,
-            NoProgress::TimerResetOnGrantingAVote,
-            "n1 or n2 voted in {voted:?}, but campaigned within 120 ms: they are in {:?}",
-            terms()
-        );
+        if terms() != voted {
+            let facts = format!(
+                "n1 or n2 voted in {voted:?}, but campaigned within 120 ms: they are in {:?}",
+                terms()
+            );
+            miss_rule(&lab, NoProgress::TimerResetOnGrantingAVote, facts)?;
+        }
     }
     cluster.reconnect_and_agree().await
 }
@@ -330,10 +345,6 @@ pub(super) async fn deaf_leader_2x(lab: RaftLab) -> Outcome {
             NoProgress::Election,
             "the heartbeats of n0, which leads an earlier term, prevented an election for 5 s"
         );
-        if lab.allows(Freedom::DropsStaleRequests) {
-            cluster.reconnect_and_agree().await?;
-            continue;
-        }
         // Now server 0 gets replies to its heartbeats, but no requests. The replies have a later term.
         let only_replies = Network { request_loss: Chance::of(1, 1), ..Network::reliable() };
         let set_links = |network: Option<&Network>| {
@@ -344,7 +355,8 @@ pub(super) async fn deaf_leader_2x(lab: RaftLab) -> Outcome {
         set_links(Some(&only_replies));
         lab.world(|world| (1..4).for_each(|from| world.mend(id(from), id(0))));
         let steps_down = || cluster.status_of(0).term > led;
-        cluster.wait_until("n0 adopts the later term in replies", steps_down).await?;
+        let adopts = cluster.wait_until("n0 adopts the later term in replies", steps_down).await;
+        lab.demand_of_lab(Skipped::Figure2, adopts)?;
         set_links(None);
         cluster.reconnect_and_agree().await?;
     }
@@ -382,16 +394,13 @@ pub(super) async fn repeated_vote_2x(lab: RaftLab) -> Outcome {
         let term = cluster.status_of(0).term;
         let decided = || cluster.status_of(0).is_leader || cluster.status_of(0).term > term;
         cluster.wait_until("n0 wins or campaigns again", decided).await?;
-        ensure!(
-            cluster.status_of(0).term == term,
-            NoProgress::RepeatedVote,
-            "n1 voted for n0 in {term}, but didn't confirm that when n0 asked again"
-        );
+        if cluster.status_of(0).term != term {
+            let facts =
+                format!("n1 voted for n0 in {term}, but didn't confirm that when n0 asked again");
+            miss_rule(&lab, NoProgress::RepeatedVote, facts)?;
+        }
         lab.world(|world| world.set_link(id(0), id(1), None));
         cluster.reconnect_and_agree().await?;
-    }
-    if lab.allows(Freedom::RequestsVotesOnce) {
-        return Ok(());
     }
     let mut asked_again = false;
     for _ in 0..3 {
@@ -406,10 +415,9 @@ pub(super) async fn repeated_vote_2x(lab: RaftLab) -> Outcome {
         asked_again |= cluster.status_of(0).term == term;
         cluster.reconnect_and_agree().await?;
     }
-    ensure!(
-        asked_again,
-        NoProgress::Election,
-        "in three elections, n0 did not repeat vote requests that got lost"
-    );
+    if !asked_again {
+        let facts = "in three elections, n0 did not repeat vote requests that got lost";
+        miss_rule(&lab, NoProgress::Election, facts.to_string())?;
+    }
     Ok(())
 }

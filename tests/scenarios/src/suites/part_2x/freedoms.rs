@@ -1,11 +1,29 @@
-//! Other scripts for situations that a Raft with a [freedom](raft::Freedom) reaches only if the
-//! script chooses each delivery. Monitors make the checks.
+//! Scripts for a Raft from outside the lab. With a [freedom](raft::Freedom), it reaches some
+//! situations only if the script chooses each delivery. Monitors make the checks.
 
 use super::situations::elect;
+use crate::suites::background::connect;
 use harness::Outcome;
 use harness::internal::ManualCluster;
-use harness::raft_cluster::RaftLab;
+use harness::property::Skipped;
+use harness::raft_cluster::{RaftLab, Retry};
+use harness::scenario::ScriptFuture;
+use labrpc::Network;
 use raft::Config;
+
+/// Runs a script. If it can't reach its situation, the Raft must still recover when the faults end.
+pub(crate) async fn or_recover(lab: RaftLab, script: ScriptFuture) -> Outcome {
+    let Err(failure) = script.await else { return Ok(()) };
+    if failure.property == Skipped::NotReached.name() && !lab.is_of_lab() {
+        lab.end_faults(Network::reliable());
+        connect(&lab, 0..lab.servers());
+        if let Err(mut stuck) = lab.one("the end", lab.servers(), Retry::Yes).await {
+            stuck.facts = format!("{}. Then all faults ended, but {}", failure.facts, stuck.facts);
+            return Err(stuck);
+        }
+    }
+    Err(failure)
+}
 
 /// What happens to the old entries in figure 8: (d) or (e).
 #[derive(Clone, Copy)]

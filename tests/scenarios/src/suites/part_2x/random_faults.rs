@@ -69,7 +69,7 @@ async fn finish(lab: &RaftLab, clients: Background<Vec<Vec<u8>>>) -> Outcome {
     check_kept(&seen, &log)?;
     ensure!(
         seen.len() >= 50,
-        NoProgress::Progress,
+        lab.or_unreached(NoProgress::Progress),
         "clients saw only {} commands committed",
         seen.len()
     );

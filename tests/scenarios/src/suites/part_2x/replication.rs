@@ -3,9 +3,9 @@
 use super::controlled::{ControlledCluster, id, twice};
 use super::freedoms::{Figure8, figure_8_with_no_ops};
 use crate::suites::background::connect;
-use harness::property::{NoProgress, Rule, TooSlow, Unsafe};
+use harness::property::{NoProgress, Rule, Skipped, TooSlow, Unsafe};
 use harness::raft_cluster::{RaftLab, Retry};
-use harness::{Outcome, ensure};
+use harness::{Failure, Outcome, ensure};
 use labrpc::Network;
 use raft::{Freedom, Index};
 
@@ -216,7 +216,7 @@ pub(super) async fn stale_replies_2x(lab: RaftLab) -> Outcome {
     cluster.demand_commit_at_most(shared, "only two of five servers have the next entries")?;
     cluster.elect(3, &[1, 4]).await?;
     cluster.reconnect_and_agree().await?;
-    acknowledge_twice(&cluster).await
+    if lab.is_of_lab() { acknowledge_twice(&cluster).await } else { Ok(()) }
 }
 
 pub(super) async fn replay_2x(lab: RaftLab) -> Outcome {
@@ -267,15 +267,21 @@ pub(super) async fn back_up_2x(lab: RaftLab) -> Outcome {
     let before = handled();
     cluster.connect_star(2, &[0, 1]);
     let conflicting = cluster.status_of(0).last;
-    cluster
-        .wait_until("n0 discards its conflicting entries", || {
-            cluster.status_of(0).last != conflicting
-        })
-        .await?;
+    let discards = || cluster.status_of(0).last != conflicting;
+    let repair = cluster.wait_until("n0 discards its conflicting entries", discards).await;
     let rpcs = handled() - before;
-    ensure!(rpcs <= 30, TooSlow::FastBackUp, "repairing a log took {rpcs} RPCs, more than 30");
-    let last = cluster.status_of(2).last.index;
-    cluster.wait_for_log_end(0, last).await?;
+    let repair = if rpcs > 30 {
+        let facts = format!(
+            "repairing a log took {rpcs} RPCs{}, more than 30. Likely cause: the leader backs up by \
+             one entry for each round trip, and not by a whole term (section 5.3)",
+            if repair.is_ok() { "" } else { " so far" }
+        );
+        Err(Failure::new(TooSlow::FastBackUp, facts))
+    } else {
+        repair?;
+        cluster.wait_for_log_end(0, cluster.status_of(2).last.index).await
+    };
+    lab.demand_of_lab(Skipped::SlowRepair, repair)?;
     cluster.reconnect_and_agree().await
 }
 
@@ -298,18 +304,23 @@ pub(super) async fn open_load_2x(lab: RaftLab) -> Outcome {
         lab.sleep_ms(1).await;
     }
     let (messages, committed) = (traffic().0 - messages, traffic().1 - committed);
+    lab.demand_of_lab(Skipped::Traffic, check_load(n, messages, accepted, committed))?;
+    lab.set_network(Network::reliable());
+    lab.one_random(n, Retry::Yes).await?;
+    Ok(())
+}
+
+fn check_load(servers: usize, messages: u64, accepted: u64, committed: u64) -> Outcome {
     ensure!(
-        messages <= 4 * n as u64 * committed,
+        messages <= 4 * servers as u64 * committed,
         TooSlow::MessageBound,
-        "{messages} messages for {committed} commands with {n} servers, more than 4 per server and \
-         command"
+        "{messages} messages for {committed} commands with {servers} servers, more than 4 per server \
+         and command"
     );
     ensure!(
         2 * committed >= accepted,
         TooSlow::KeepsUp,
         "only {committed} of {accepted} accepted commands were committed within 3 s"
     );
-    lab.set_network(Network::reliable());
-    lab.one_random(n, Retry::Yes).await?;
     Ok(())
 }

@@ -1,15 +1,18 @@
 //! Scenarios that choose each timeout and each delivery, so that every message meets servers in
 //! every state. `tests/scenarios/SITUATIONS.md` lists the situations that they reach.
 
+use crate::suites::part_2d::{check_installed, require_snapshots};
 use harness::internal::ManualCluster;
-use harness::property::{NoProgress, Rule};
+use harness::property::NoProgress;
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
+use raft::Term;
 
 /// Makes a server the leader. Its log must be up-to-date.
 pub(super) fn elect(cluster: &mut ManualCluster, leader: usize, voters: &[usize]) -> Outcome {
     let has_won = cluster.try_elect(leader, voters)?;
-    ensure!(has_won, NoProgress::Election, "n{leader} did not get the votes of {voters:?}");
+    let property = cluster.lab().or_unreached(NoProgress::Election);
+    ensure!(has_won, property, "n{leader} did not get the votes of {voters:?}");
     Ok(())
 }
 
@@ -19,7 +22,7 @@ fn commit(cluster: &mut ManualCluster, leader: usize, follower: usize, commands:
     let still_leads = cluster.try_commit(leader, &[follower])?;
     ensure!(
         still_leads,
-        NoProgress::Election,
+        cluster.lab().or_unreached(NoProgress::Election),
         "n{leader} stepped down while it sent entries to n{follower}. Likely cause: a server \
          campaigns before its election timeout is over, for example after it has stepped down"
     );
@@ -53,6 +56,7 @@ fn deliver_all_again(cluster: &mut ManualCluster, server: usize) -> Outcome {
 }
 
 pub(super) async fn stale_snapshot_2x(lab: RaftLab) -> Outcome {
+    require_snapshots(&lab)?;
     let cluster = &mut ManualCluster::new(&lab);
     elect(cluster, 0, &[1, 2])?;
     // Server 1 gets the appends from entry 1 on again: before it has a snapshot, when its log is
@@ -69,8 +73,7 @@ pub(super) async fn stale_snapshot_2x(lab: RaftLab) -> Outcome {
     cluster.await_message(0, 2)?;
     commit(cluster, 0, 2, 0)?;
     cluster.let_react(2)?;
-    let has_installed = lab.cluster().snapshots_installed() > 0;
-    ensure!(has_installed, Rule::SnapshotInstalled, "the service of n2 got no snapshot");
+    check_installed(&lab, "the service of n2 got no snapshot")?;
     for _ in 0..2 {
         deliver_all_again(cluster, 2)?;
         commit(cluster, 0, 2, 1)?;
@@ -101,6 +104,8 @@ pub(super) async fn stale_snapshot_2x(lab: RaftLab) -> Outcome {
         cluster.restart(2)?;
         deliver_recent_again(cluster, 2)?;
     }
+    overtake_snapshot(cluster, Known::WithLaterApplied, false)?;
+    deliver_recent_again(cluster, 2)?;
     cluster.try_elect(2, &[1])?;
     deliver_all_again(cluster, 2)?;
     cluster.release_and_agree().await
@@ -112,6 +117,7 @@ enum Known {
     AsLastEntries,
     WithLaterEntries,
     AsApplied,
+    WithLaterApplied,
 }
 
 /// Lets server 0 send a snapshot to server 2, and delivers only the appends before it. Some
@@ -141,6 +147,12 @@ fn overtake_snapshot(cluster: &mut ManualCluster, known: Known, refuses_first: b
             cluster.await_message(0, 2)?;
         }
         cluster.exchange(0, 2, 1)?;
+    }
+    if known == Known::WithLaterApplied {
+        for sent in appends {
+            cluster.deliver_with_answers(&sent)?;
+        }
+        return commit(cluster, 0, 2, 1);
     }
     for sent in appends {
         cluster.deliver(&sent)?;
@@ -175,6 +187,12 @@ fn depose(cluster: &mut ManualCluster, deposed: Deposed, surplus: u64) -> Outcom
     }
     if deposed == Deposed::CandidateInOldTerm {
         elect(cluster, 1, &[2])?;
+    }
+    if deposed == Deposed::CandidateInNewTerm {
+        // If a server has ignored vote requests (section 6), the election has taken several terms.
+        let term = cluster.status(1).term;
+        cluster.campaign_past(0, Term::new(term.get() - 1))?;
+        cluster.lab().note_reached(cluster.status(0).term == term);
     }
     commit(cluster, 1, 2, 2)
 }

@@ -1,6 +1,6 @@
 //! The "receiver implementations" of figures 2 and 13.
 
-use super::{Body, Cx, Entry, Mistake, PaperRaft, Role};
+use super::{Body, Cx, Design, Entry, Mistake, PaperRaft, Role};
 use labgob::Bytes;
 use labrpc::NodeId;
 use raft::{Index, LogId, Term};
@@ -36,7 +36,9 @@ impl PaperRaft {
     }
 
     fn follow(&mut self, cx: &mut Cx<'_>) {
-        if self.role == Role::Candidate && self.makes(Mistake::CandidateForgetsVoteWhenItYields) {
+        let yields =
+            self.role == Role::Candidate && self.design == Design::YieldingCandidateForgetsVote;
+        if yields || self.makes(Mistake::FollowerForgetsVoteWhenItHearsLeader) {
             self.voted_for = None;
             self.save_term_and_vote(cx);
         }
@@ -74,6 +76,9 @@ impl PaperRaft {
             if try_next <= self.last().index && self.makes(Mistake::RefusalDropsWholeTerm) {
                 self.truncate(cx, try_next);
             }
+            if prev.index <= self.last().index && self.design == Design::DropsConflictsInMemory {
+                self.log.truncate(self.position(prev.index));
+            }
             if self.makes(Mistake::RefusedAppendKeepsTimer) {
                 self.election_at = old_timer;
             }
@@ -104,7 +109,8 @@ impl PaperRaft {
     /// Returns the first index with the same term as this one, or the index after the log.
     fn start_of_conflict(&self, mut index: Index) -> Index {
         let Some(term) = self.term_at(index) else { return self.last().index.next() };
-        while index.prev() > self.commit && self.term_at(index.prev()) == Some(term) {
+        let skips_term = self.design != Design::BacksUpByOne;
+        while skips_term && index.prev() > self.commit && self.term_at(index.prev()) == Some(term) {
             index = index.prev();
         }
         index
@@ -123,7 +129,7 @@ impl PaperRaft {
             self.election_at = old_timer;
         }
         let rolls_back = self.makes(Mistake::InstallsSnapshotBeforeCommit);
-        if last.index <= if rolls_back { self.base.index } else { self.commit } {
+        if last.index <= self.base.index || last.index <= self.commit && !rolls_back {
             return;
         }
         let keeps_entries = match self.term_at(last.index) {

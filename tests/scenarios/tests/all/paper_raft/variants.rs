@@ -21,6 +21,21 @@ pub enum Design {
     NoOpIfNeeded,
     /// `next_applied` leaves out no-ops.
     HidesNoOps,
+    /// A server that hears its term's leader stores it as its vote.
+    VoteNamesLeader,
+    /// A candidate that hears its term's leader forgets that it has voted for itself.
+    YieldingCandidateForgetsVote,
+    /// A term is saved only with a vote or an entry.
+    SavesTermLate,
+    /// A follower that refuses an append drops the conflicting entries from its memory at once, but
+    /// from its disk only with the next entry.
+    DropsConflictsInMemory,
+    /// After a refusal, the leader goes back by one entry.
+    BacksUpByOne,
+    /// The commit index is 0 after a start from a snapshot.
+    BootsWithoutCommit,
+    /// `view` returns `None`.
+    HasNoView,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +47,7 @@ pub enum Mistake {
     VotesInEarlierTerm,
     VotesForLongerLogOfEarlierTerm,
     VoteForgetsTermOfSnapshot,
-    CandidateForgetsVoteWhenItYields,
+    FollowerForgetsVoteWhenItHearsLeader,
     HeartbeatTruncates,
     CommitsUnverifiedEntries,
     AcknowledgesWholeLog,
@@ -77,4 +92,10 @@ thread_local! {
 pub fn catalogue(design: Design, mistake: Option<Mistake>) -> Catalogue {
     CHOSEN.set((design, mistake));
     Catalogue::of_raft::<PaperRaft>()
+}
+
+/// Does the same for a Raft from outside the lab.
+pub fn outside(design: Design, mistake: Option<Mistake>) -> Catalogue {
+    CHOSEN.set((design, mistake));
+    Catalogue::of_any_raft::<PaperRaft>()
 }

@@ -5,8 +5,8 @@
 mod log;
 
 use harness::kv_cluster::ReferenceKv;
-use lab::Catalogue;
-use lab::raft::{Applied, Config, Consensus, Freedom, Index, LogId, NotLeader, Status, Term, View};
+use lab::raft::{Applied, Config, Consensus, Index, LogId, NotLeader, Status, Term, View};
+use lab::{Catalogue, NeverCloned};
 use labrpc::{Context, Encoded, Encoding, Instant, Kind, NodeId, Persister, Wire};
 use log::Log;
 use protobuf::Message as _;
@@ -59,18 +59,13 @@ fn ticks(time: Duration) -> usize {
     time.as_nanos().div_ceil(TICK.as_nanos()) as usize
 }
 
+#[derive(Clone)]
 struct Tikv {
-    raw: RawNode<Log>,
+    raw: NeverCloned<RawNode<Log>>,
     tick_at: Instant,
     election_timeouts: Range<Duration>,
     election_ticks: usize,
     applied: Index,
-}
-
-impl Clone for Tikv {
-    fn clone(&self) -> Self {
-        unimplemented!("a `RawNode` can't be cloned, and the scenarios don't need that")
-    }
 }
 
 impl Tikv {
@@ -107,10 +102,6 @@ impl Tikv {
 impl Consensus for Tikv {
     type Message = Message;
 
-    fn freedoms() -> &'static [Freedom] {
-        &[Freedom::NoOp, Freedom::PreVote, Freedom::DropsStaleRequests, Freedom::RequestsVotesOnce]
-    }
-
     fn boot(cx: &mut Cx, peers: &[NodeId], config: Config) -> Self {
         let log = Log::load(cx.disk, (peers.iter().copied().map(id_of), []).into());
         let settings = raft::Config {
@@ -125,7 +116,7 @@ impl Consensus for Tikv {
         };
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         Self {
-            raw: RawNode::new(&settings, log, &logger).unwrap(),
+            raw: NeverCloned(RawNode::new(&settings, log, &logger).unwrap()),
             tick_at: cx.now + cx.rng.duration(&(Duration::ZERO..TICK)),
             election_timeouts: config.election_timeout,
             election_ticks: settings.election_tick,
@@ -219,6 +210,6 @@ impl View for Tikv {
 }
 
 fn main() -> ExitCode {
-    let catalogue = Catalogue::of_raft::<Tikv>().and(Catalogue::of_kv::<ReferenceKv<Tikv>>());
+    let catalogue = Catalogue::of_any_raft::<Tikv>().and(Catalogue::of_kv::<ReferenceKv<Tikv>>());
     lab::main(&catalogue.with_program("cargo run --example labs --"))
 }
