@@ -35,6 +35,7 @@ mod state_machine_safety;
 
 pub use committed_log::{CommittedEntry, CommittedLog, Digest, digest};
 pub use durability::{CheckedSteps, Durability, PersistentState};
+pub(crate) use monotone::VoteWrite;
 pub(crate) use replicas_agree::SnapshotsAgree;
 
 use crate::Outcome;
@@ -137,9 +138,13 @@ pub trait Monitor {
 
 /// Creates the monitors of a cluster with this number of servers.
 pub fn all(servers: usize) -> Vec<Box<dyn Monitor>> {
+    all_for(servers, VoteWrite::AtOnce)
+}
+
+pub(crate) fn all_for(servers: usize, vote_write: VoteWrite) -> Vec<Box<dyn Monitor>> {
     vec![
         Box::new(election_safety::ElectionSafety::default()),
-        Box::new(monotone::Monotone::new(servers)),
+        Box::new(monotone::Monotone::new(servers, vote_write)),
         Box::new(in_order::InOrder::new(servers)),
         Box::new(state_machine_safety::StateMachineSafety),
         Box::new(log_matching::LogMatching::default()),

@@ -9,8 +9,8 @@
 //!
 //! These changes are harmless: a term that the server has only heard of is lost in a crash, a
 //! candidate gives its own vote away before it wins, and a vote changes to the elected leader. A
-//! crash may also undo a vote whose step wrote nothing, because the reply may wait for a later
-//! write. If it doesn't wait, the check of [durability](super::Durability) fails.
+//! crash may also undo a vote, because the reply may have waited for a later write. If it doesn't
+//! wait, the check of [durability](super::Durability) fails.
 //!
 //! As a rule of the lab, the commit index never decreases until a restart.
 
@@ -20,6 +20,15 @@ use crate::{Outcome, ensure};
 use labrpc::NodeId;
 use litemap::LiteMap;
 use raft::{Term, View};
+
+/// When a server writes its vote.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum VoteWrite {
+    /// In the step in which it votes, like the reference.
+    AtOnce,
+    /// That is unknown. What the step writes may be something else, such as the term.
+    MayBeLate,
+}
 
 /// A vote that has helped or may help a candidate to win.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,11 +49,12 @@ struct Votes {
 pub struct Monotone {
     votes: Vec<Votes>,
     leaders: LiteMap<Term, NodeId>,
+    vote_write: VoteWrite,
 }
 
 impl Monotone {
-    pub fn new(servers: usize) -> Self {
-        Self { votes: vec![Votes::default(); servers], leaders: LiteMap::new() }
+    pub fn new(servers: usize, vote_write: VoteWrite) -> Self {
+        Self { votes: vec![Votes::default(); servers], leaders: LiteMap::new(), vote_write }
     }
 
     /// Returns the vote that a server shows, unless it can't decide an election.
@@ -105,6 +115,13 @@ impl Monitor for Monotone {
             *votes = Votes::default();
         }
         if step.before.is_none() {
+            // A leader has saved its own vote. And no late write turns a vote into another one.
+            let shown = step.view.and_then(View::voted_for);
+            let binds = |vote: &Vote| {
+                let has_vote = status.term == vote.term && shown.is_some_and(|it| it != node);
+                self.vote_write == VoteWrite::AtOnce || vote.candidate == node || has_vote
+            };
+            votes.durable = votes.durable.filter(binds);
             votes.latest = votes.durable;
         }
         self.check_vote(step)?;

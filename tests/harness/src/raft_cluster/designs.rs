@@ -1,9 +1,8 @@
 //! Knows what the Raft under test may do, and notices which freedoms it uses.
 
+use crate::Outcome;
 use crate::node::Node;
-use crate::property::Skipped;
 use crate::simulation::StepObserver;
-use crate::{Outcome, ensure};
 use labrpc::{Kind, NodeId, World};
 use raft::{Freedom, Term};
 use std::cell::Cell;
@@ -78,8 +77,6 @@ impl Design {
 
 impl StepObserver for Rc<Design> {
     fn after(&mut self, world: &World<Node>, id: NodeId) -> Outcome {
-        let has_forgotten_all = world.life(id) > 0 && self.allows(Freedom::NoDisk);
-        ensure!(!has_forgotten_all, Skipped::NoDisk, "{id} restarts");
         let Some(replica) = world.node(id).and_then(Node::replica) else { return Ok(()) };
         let status = replica.status();
         let first_term = self.first_term.get().unwrap_or(status.term);

@@ -28,6 +28,9 @@ use std::time::Duration;
 /// How long the groups have to elect leaders, finish their moves and compact their logs.
 const RECOVERY: Duration = Duration::from_secs(8);
 
+/// How many puts each shard gets, for groups that compact their logs only now and then.
+const FILLERS: usize = 15;
+
 /// How many keys are read.
 const MAX_KEYS: usize = 30;
 
@@ -128,9 +131,12 @@ fn recover_and_read(lab: &ShardLab, keys: &[String]) -> Outcome<Vec<String>> {
             lab.fork(|lab| async move { lab.get(lab.client(), key).await });
         }
         for first in (b'0'..=b'z').take(lab.shards().into()).map(char::from) {
-            lab.fork(
-                |lab| async move { lab.put(lab.client(), format!("{first} filler"), "").await },
-            );
+            lab.fork(|lab| async move {
+                let client = lab.client();
+                for _ in 0..FILLERS {
+                    lab.put(client, format!("{first} filler"), "").await;
+                }
+            });
         }
         lab.sleep(RECOVERY).await;
         Ok(())

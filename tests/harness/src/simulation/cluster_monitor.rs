@@ -5,9 +5,10 @@ use super::view::require_view;
 use super::{ApplyRecord, Replica, check_view};
 use crate::monitor::{
     self, CheckedSteps, CommittedLog, Durability, Monitor, PersistentState, SnapshotsAgree, Step,
+    VoteWrite,
 };
 use crate::node::Node;
-use crate::property::{NoProgress, Rule, Unsafe};
+use crate::property::{NoProgress, Rule, Skipped, Unsafe};
 use crate::{Outcome, ensure};
 use labrpc::{Disk, Fingerprint, NodeId, Persister, Rng, World};
 use raft::{Index, LogId, Status};
@@ -132,7 +133,11 @@ impl ClusterMonitor {
 
     /// Creates the monitor of servers whose design is unknown.
     pub(super) fn of_any_design(servers: Vec<NodeId>, monitors: bool, seed: u64) -> Self {
-        Self { unsaved_state: UnsavedState::IsSuspicious, ..Self::new(servers, monitors, seed) }
+        Self {
+            monitors: monitors.then(|| monitor::all_for(servers.len(), VoteWrite::MayBeLate)),
+            unsaved_state: UnsavedState::IsSuspicious,
+            ..Self::new(servers, monitors, seed)
+        }
     }
 
     /// Creates the monitor of a server that isn't replicated. It checks nothing, but gives the server a name.
@@ -236,6 +241,8 @@ impl ClusterMonitor {
     /// Checks the step that a server has just made. `index` is the server's number in this cluster.
     pub fn check_step(&mut self, world: &World<Node>, id: NodeId, index: usize) -> Outcome {
         let Some(node) = world.node(id) else { return Ok(()) };
+        let has_disk = !matches!(self.unsaved_state, UnsavedState::IsHarmless);
+        ensure!(has_disk || world.life(id) == 0, Skipped::NoDisk, "{id} restarts");
         let disk = world.disk(id);
         if let Some(views @ Ok(())) = &mut self.views {
             *views = require_view(id, node.replica()).map_err(|failure| failure.or_at(world));

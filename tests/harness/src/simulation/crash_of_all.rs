@@ -13,6 +13,7 @@ const BYTES_PER_STEP: usize = 128;
 
 /// What a server would have after a crash.
 struct Rebooted {
+    id: NodeId,
     /// The server's number of restarts, and whether it was up. A crash in a step changes both its
     /// disk and one of these.
     life: (u32, bool),
@@ -34,7 +35,7 @@ impl Rebooted {
             entries.map(|(term, command)| (term, digest(command))).collect()
         });
         let may_vote = replica.view().is_none_or(raft::View::may_vote);
-        Self { life: life_of(world, id), state, entries, may_vote }
+        Self { id, life: life_of(world, id), state, entries, may_vote }
     }
 
     /// Returns whether the server would keep the applied entries up to `last`.
@@ -53,10 +54,11 @@ impl Rebooted {
         })
     }
 
-    /// Returns whether the server could vote for this candidate in this term.
+    /// Returns whether the server could vote for this candidate in this term. One that has voted
+    /// for itself can't campaign in that term again.
     fn may_vote_for(&self, candidate: NodeId, term: Term) -> bool {
-        let is_free =
-            self.entries.is_some() && self.state.voted_for.is_none_or(|it| it == candidate);
+        let is_for_it = |vote| vote == candidate && vote != self.id;
+        let is_free = self.entries.is_some() && self.state.voted_for.is_none_or(is_for_it);
         self.may_vote && (self.state.term < term || self.state.term == term && is_free)
     }
 }

@@ -97,7 +97,8 @@ pub fn run(
         }
         grade.add(case, &runs);
         verdicts.add(case.name(), &runs);
-        if !is_of_outsider {
+        // The table of an outside Raft names a scenario whose runs were all skipped.
+        if !is_of_outsider || runs.iter().any(|run| run.skipped().is_none()) {
             skips += &explain::skips(case, &runs);
         }
         writeln!(console.out, "{}", table_row(name_width, case, &sum))?;

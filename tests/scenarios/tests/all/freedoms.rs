@@ -77,6 +77,12 @@ fn a_declared_lack_of_a_disk_or_of_snapshots_skips_scenarios_but_none_in_grading
 }
 
 #[test]
+fn a_raft_without_a_disk_is_not_accused_when_a_server_restarts() {
+    DECLARED.set(&[Freedom::NoDisk, Freedom::NoSnapshots]);
+    assert_eq!(failures(&run_all(&catalogue(Design::HasNoDisk, None), Monitors::On)), [""; 0]);
+}
+
+#[test]
 fn pre_vote_skips_three_scenarios_but_none_in_grading() {
     USED.set(ALL);
     DECLARED.set(ALL);

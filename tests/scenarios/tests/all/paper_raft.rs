@@ -4,6 +4,7 @@
 //! The reference is a poor model of a submission. For example, its leaders probe before they send
 //! entries, so no append with entries ever has a later term than its receiver.
 
+mod disk;
 mod follower;
 mod leader;
 pub mod variants;
@@ -95,7 +96,7 @@ pub struct PaperRaft {
     election_at: Instant,
     heartbeat_at: Instant,
     heard_leader_at: Option<Instant>,
-    /// The next wake-up of [`Design::Polling`], and the replies that wait for it.
+    /// The next wake-up of [`Design::Polling`], and the replies that wait for it or for a write.
     poll_at: Instant,
     unsent: Vec<(NodeId, Message)>,
 }
@@ -136,76 +137,6 @@ impl PaperRaft {
 
     fn send(&self, cx: &mut Cx<'_>, to: NodeId, body: Body) {
         cx.send(to, Message { term: self.term, body });
-    }
-
-    // ---- the disk ----------------------------------------------------------------------------
-
-    fn save_term_and_vote(&self, cx: &mut Cx<'_>) {
-        cx.disk.save_state(&labgob::encode(&(self.term, self.voted_for)));
-        recorder::on_write(cx, "term and vote");
-    }
-
-    fn push(&mut self, cx: &mut Cx<'_>, entry: Entry) {
-        if self.design == Design::SavesTermLate {
-            self.save_term_and_vote(cx);
-        }
-        cx.disk.append(self.last().index.next().get(), &labgob::encode(&entry));
-        recorder::on_write(cx, "entry");
-        self.log.push(entry);
-    }
-
-    fn truncate(&mut self, cx: &mut Cx<'_>, from: Index) {
-        self.log.truncate(self.position(from));
-        cx.disk.truncate(from.get());
-        recorder::on_write(cx, "truncation");
-    }
-
-    /// Saves a snapshot. Keeps the entries after it, or none.
-    fn save_snapshot(&mut self, cx: &mut Cx<'_>, last: LogId, state: Bytes, keeps_entries: bool) {
-        let first = self.base.index.next();
-        if self.design == Design::SavesTermLate {
-            self.save_term_and_vote(cx);
-        }
-        if !keeps_entries && self.design == Design::DropsLogFirst {
-            self.truncate(cx, first);
-        }
-        let rewrites = self.role == Role::Follower && self.makes(Mistake::RewritesLogAfterSnapshot);
-        if keeps_entries && rewrites {
-            cx.disk.truncate(first.get());
-            cx.disk.save_snapshot(&labgob::encode(&(last, &state)));
-            cx.disk.trim(last.index.next().get());
-            for index in Index::span(last.index.next(), self.last().index) {
-                cx.disk.append(index.get(), &labgob::encode(&self.log[self.position(index)]));
-            }
-        }
-        cx.disk.save_snapshot(&labgob::encode(&(last, &state)));
-        recorder::on_write(cx, "snapshot");
-        if keeps_entries {
-            self.log.drain(..self.position(last.index.next()));
-        } else {
-            self.truncate(cx, first);
-        }
-        cx.disk.trim(last.index.next().get());
-        recorder::on_write(cx, "trim");
-        (self.base, self.state) = (last, state);
-    }
-
-    /// Reads the log, and completes what a crash in `save_snapshot` has interrupted.
-    fn load_log(&mut self, disk: &mut dyn Persister) {
-        let read = |index| labgob::decode::<Entry>(disk.record(index)).unwrap();
-        let (stored, base) = (disk.log(), self.base.index.get());
-        let conflicts = stored.contains(&base) && read(base).term != self.base.term;
-        if conflicts && !self.makes(Mistake::BootKeepsConflictingEntries) {
-            if self.makes(Mistake::BootRepairsOnlyMemory) {
-                return;
-            }
-            disk.truncate(stored.start);
-        } else {
-            self.log = (base + 1..stored.end).map(read).collect();
-        }
-        if !(conflicts && self.makes(Mistake::BootKeepsConflictingEntries)) {
-            disk.trim(base + 1);
-        }
     }
 
     // ---- elections ---------------------------------------------------------------------------
@@ -317,7 +248,14 @@ impl Consensus for PaperRaft {
     fn boot(cx: &mut Cx<'_>, peers: &[NodeId], config: Config) -> Self {
         recorder::on_boot(cx);
         let (design, mistake) = variants::CHOSEN.get();
-        let (term, voted_for) = labgob::decode(cx.disk.state()).unwrap_or_default();
+        if design == Design::HasNoDisk {
+            cx.disk.save_state(&[]);
+            cx.disk.truncate(cx.disk.log().start);
+        }
+        let (term, mut voted_for) = labgob::decode(cx.disk.state()).unwrap_or_default();
+        if design == Design::AbstainsAfterRestart && term > Term::default() {
+            voted_for = Some(cx.me);
+        }
         let (base, state): (LogId, Bytes) = labgob::decode(cx.disk.snapshot()).unwrap_or_default();
         let mut raft = Self {
             me: cx.me,
@@ -403,6 +341,9 @@ impl Consensus for PaperRaft {
         recorder::on_call(self, "a timer fires");
         self.poll_at = cx.now + POLL_INTERVAL;
         if !self.unsent.is_empty() {
+            if self.design == Design::SavesVoteLate {
+                self.save_term_and_vote(cx);
+            }
             for (to, message) in self.unsent.drain(..) {
                 cx.send(to, message);
             }
@@ -420,7 +361,7 @@ impl Consensus for PaperRaft {
 
     fn next_wakeup(&self) -> Option<Instant> {
         Some(match self.role {
-            _ if self.design == Design::Polling => self.poll_at,
+            _ if self.design == Design::Polling || !self.unsent.is_empty() => self.poll_at,
             Role::Follower => self.election_at,
             Role::Candidate => self.election_at.min(self.heartbeat_at),
             Role::Leader => self.heartbeat_at,

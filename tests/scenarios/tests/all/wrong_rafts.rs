@@ -1,5 +1,6 @@
 //! Wrong Rafts fail graded scenarios with the default seeds, and correct ones pass.
 
+use crate::paper_raft::variants::outside;
 use crate::paper_raft::{Design, Mistake, catalogue};
 use crate::situations::DEFAULT_SEEDS;
 use harness::Failure;
@@ -110,9 +111,20 @@ fn monitors_accept_a_memory_and_a_disk_that_differ_harmlessly() {
         Design::SavesTermLate,
         Design::DropsConflictsInMemory,
         Design::BootsWithoutCommit,
+        Design::SavesVoteLate,
+        Design::AbstainsAfterRestart,
     ] {
-        let correct = catalogue(design, None);
-        for scenario in ["persist2_2c", "stale_votes_2x", "deposed_leader_2x", "any_order_2x"] {
+        // The scripts of the lab expect a vote at once.
+        let is_slow = design == Design::SavesVoteLate;
+        let correct = if is_slow { outside(design, None) } else { catalogue(design, None) };
+        let scenarios = [
+            "persist2_2c",
+            "double_vote_2x",
+            "stale_votes_2x",
+            "deposed_leader_2x",
+            "any_order_2x",
+        ];
+        for scenario in scenarios {
             let outcome = correct.find(scenario).unwrap().run(0, &Options::default()).outcome;
             assert_eq!(outcome, Ok(()), "{design:?}, {scenario}");
         }

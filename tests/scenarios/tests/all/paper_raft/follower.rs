@@ -1,6 +1,6 @@
 //! The "receiver implementations" of figures 2 and 13.
 
-use super::{Body, Cx, Design, Entry, Mistake, PaperRaft, Role};
+use super::{Body, Cx, Design, Entry, Message, Mistake, PaperRaft, Role};
 use labgob::Bytes;
 use labrpc::NodeId;
 use raft::{Index, LogId, Term};
@@ -29,8 +29,12 @@ impl PaperRaft {
         let granted = is_current && is_up_to_date && self.voted_for.is_none_or(|it| it == from);
         if granted {
             self.voted_for = Some(from);
-            self.save_term_and_vote(cx);
             self.reset_election_timer(cx);
+            if self.design == Design::SavesVoteLate {
+                self.unsent.push((from, Message { term, body: Body::Vote { granted } }));
+                return;
+            }
+            self.save_term_and_vote(cx);
         }
         self.send(cx, from, Body::Vote { granted });
     }

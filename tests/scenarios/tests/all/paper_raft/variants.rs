@@ -34,6 +34,12 @@ pub enum Design {
     BacksUpByOne,
     /// The commit index is 0 after a start from a snapshot.
     BootsWithoutCommit,
+    /// A vote is saved and sent 10 ms after its term is saved.
+    SavesVoteLate,
+    /// After a restart, a server grants no vote in its term, as if it had voted for itself.
+    AbstainsAfterRestart,
+    /// A server starts without its term, its vote and its log.
+    HasNoDisk,
     /// `view` returns `None`.
     HasNoView,
 }
