@@ -25,7 +25,7 @@ mod step;
 mod story;
 mod tap;
 
-use crate::internal::{DECIDED_RUNS, PLANNED_RUNS};
+use crate::decided::{DECIDED_RUNS, PLANNED_RUNS};
 use executor::Executor;
 use harness::internal::{UNDECIDED, run_and_examine, will_stop};
 use harness::property::{FailureKind, NoProgress, Rule, Skipped};

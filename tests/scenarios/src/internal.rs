@@ -4,6 +4,7 @@
 #[cfg(feature = "textbook")]
 pub use crate::catalogue::labs::textbook::textbook;
 pub use crate::catalogue::years::{explain_other_year, part_in_year, with_year};
+pub use crate::decided::{decided_runs, tell_decided};
 #[cfg(any(feature = "lab3", feature = "lab4a"))]
 pub use crate::search::{DEVIATION, Deviations, MESSAGES, search_case};
 #[cfg(feature = "labs")]
@@ -16,12 +17,7 @@ use crate::catalogue::Catalogue;
 use crate::fuzz::{FuzzTarget, System};
 use crate::scale::Scale;
 use harness::Outcome;
-use harness::run::Report;
 use std::time::Duration;
-
-/// The keys under which an adversary counts its runs in [`Report::events`].
-pub(crate) const DECIDED_RUNS: &str = "decided runs";
-pub(crate) const PLANNED_RUNS: &str = "planned runs";
 
 /// The grader's default limits for one run.
 pub const GRADER_CPU: Duration = Duration::from_secs(5);
@@ -29,22 +25,6 @@ pub const GRADER_CPU: Duration = Duration::from_secs(5);
 pub const GRADER_MEMORY: u64 = 1024;
 /// An adversary makes many runs, and gets this many times the time.
 pub const ADVERSARY_FACTOR: u32 = 5;
-
-/// Returns how many runs of an adversary's seed were decided, and how many were planned. Returns
-/// `None` for a script, and for a seed that has failed.
-pub fn decided_runs(report: &Report) -> Option<(u64, u64)> {
-    let count = |key| report.events.get(key).copied();
-    Some((count(DECIDED_RUNS).unwrap_or(0), count(PLANNED_RUNS)?))
-}
-
-/// Says how many runs of an adversary were decided.
-pub fn tell_decided(scenario: &str, decided: u64, planned: u64) -> String {
-    let text = format!("{scenario} decided {decided} of the {planned} runs of its passing seeds");
-    if decided == planned {
-        return text;
-    }
-    text + ": the solution takes many steps, or its histories are hard to check"
-}
 
 /// Measures the real server with a seed. Returns the number of clients, and their operations per
 /// second.

@@ -18,6 +18,7 @@ mod adversary;
 pub mod catalogue;
 #[cfg(any(feature = "lab3", feature = "lab4a", feature = "moves"))]
 mod courier;
+mod decided;
 pub mod fuzz;
 #[doc(hidden)]
 pub mod internal;

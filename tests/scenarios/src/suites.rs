@@ -34,6 +34,8 @@ pub mod part_4b;
 pub mod part_4x;
 #[cfg(feature = "reference")]
 pub mod part_server;
+#[cfg(feature = "lab2")]
+mod raft_snapshots;
 #[cfg(any(feature = "lab3", feature = "lab4a", feature = "rsm", feature = "moves"))]
 pub(crate) mod sessions;
 

@@ -1,5 +1,6 @@
 //! Checks what a crash of all servers would leave: see [`Durability`](crate::monitor::Durability).
 
+use super::Replica;
 use super::cluster_monitor::persistent_state;
 use crate::monitor::{CommittedLog, Digest, PersistentState, digest};
 use crate::node::Node;
@@ -109,7 +110,7 @@ impl CrashOfAll {
     }
 
     fn check_votes(&self, world: &World<Node>, leader: NodeId) -> Outcome {
-        let status = world.node(leader).and_then(Node::replica).map(|it| it.status());
+        let status = world.node(leader).and_then(Node::replica).map(Replica::status);
         let Some(term) = status.filter(|it| it.is_leader).map(|it| it.term) else { return Ok(()) };
         for &(rival, _) in self.servers.iter().filter(|(id, _)| *id != leader) {
             let harm = || format!("a second leader of {term}, which {leader} leads");

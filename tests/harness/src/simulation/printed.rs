@@ -1,7 +1,6 @@
 //! Puts what the code under test prints into the trace, at its step.
 
-use crate::node::Node;
-use labrpc::{Event, Record, Trace, World};
+use labrpc::{Event, Process, Record, Trace, World};
 use std::sync::OnceLock;
 
 static SOURCE: OnceLock<fn() -> String> = OnceLock::new();
@@ -27,7 +26,7 @@ impl Printed {
     }
 
     /// Keeps what the latest step has printed.
-    pub fn keep(&mut self, world: &World<Node>) {
+    pub fn keep(&mut self, world: &World<impl Process>) {
         if self.source.is_some() {
             let mut notes = self.new_notes(world);
             self.notes.append(&mut notes);
@@ -40,7 +39,7 @@ impl Printed {
         }
     }
 
-    fn new_notes(&self, world: &World<Node>) -> Vec<Record> {
+    fn new_notes(&self, world: &World<impl Process>) -> Vec<Record> {
         let text = self.source.map(|source| source()).unwrap_or_default();
         let begins_step = |record: &&Record| {
             use Event::{Boot, Deliver, Lost, Poke, Wake};
@@ -55,7 +54,7 @@ impl Printed {
     }
 
     /// Returns the trace with the notes. Includes those of a step that has panicked.
-    pub fn merge(&self, world: &World<Node>) -> Vec<Record> {
+    pub fn merge(&self, world: &World<impl Process>) -> Vec<Record> {
         let mut notes = self.notes.iter().cloned().chain(self.new_notes(world)).peekable();
         let mut merged = Vec::new();
         for record in world.trace().records() {

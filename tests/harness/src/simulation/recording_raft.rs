@@ -1,6 +1,6 @@
 //! A Raft that records the commands and snapshots that it hands to its service, for the monitors.
 
-use super::{ApplyRecords, Replica};
+use super::replica::{ApplyRecords, Replica};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister};
 use raft::{Applied, Config, Consensus, Index, LogId, NotLeader, ReadId, Status, Term, View};

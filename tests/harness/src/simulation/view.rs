@@ -3,7 +3,7 @@
 //! Monitors rely on what a Raft shows. If a server showed an empty log, they would miss its errors.
 //! If it showed a wrong one, they would report errors that it doesn't have.
 
-use super::Replica;
+use super::replica::Replica;
 use crate::property::Rule;
 use crate::{Outcome, ensure, fail};
 use labrpc::{Disk, NodeId, Persister};

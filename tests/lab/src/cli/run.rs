@@ -74,10 +74,9 @@ pub fn run(
     let (mut total, mut failures, mut scenarios) = (Sum::default(), Vec::new(), 0);
     let is_of_outsider = has_outside_raft(catalogue) && !arguments.mode.graded;
     let is_of_student = !catalogue.is_reference() && !is_textbook(catalogue) && !is_of_outsider;
-    let mut verdicts = VerdictTable::default();
     let mut grade = Grade::new(arguments.mode.graded && is_of_student);
     let mut parts = PartTable::new(arguments.numbering.year);
-    let (mut replay, mut skips) = (None, String::new());
+    let (mut verdicts, mut replay, mut skips) = (VerdictTable::default(), None, String::new());
     let progress = Progress::new(plan.runs(), console.progress);
     let finished = |case: &Case, runs: Vec<Report>| {
         scenarios += 1;
@@ -116,36 +115,48 @@ pub fn run(
     for text in [&skips].into_iter().chain(&failures).filter(|text| !text.is_empty()) {
         write!(console.out, "\n{text}")?;
     }
-    if let Some(json) = json {
-        json.finish()?;
-    }
-    let summary = total.summary(scenarios, failures.len());
+    json.map(ResultsFile::finish).transpose()?;
     let figures = total.figures(plan.seeds_per_case(), elapsed);
     let table = if is_of_outsider {
         Some(verdicts.to_string())
     } else {
         parts.has_several_parts().then(|| parts.to_string())
     };
-    print_end(table, &summary, &figures, replay, console)?;
-    if total.runs < plan.runs() && !arguments.fail_fast {
-        let skipped = count((plan.runs() - total.runs) as usize, "run");
-        writeln!(console.out, "{skipped} skipped after the endless loop")?;
+    print_end(table, &total.summary(scenarios, failures.len()), &figures, replay, console)?;
+    if !arguments.fail_fast {
+        print_left_out(plan.runs() - total.runs, console)?;
     }
-    let is_graded = arguments.mode.graded && total.runs == plan.runs();
-    if is_graded && caller == Caller::Main {
-        console.out.flush()?;
-        grade.broken_rules = admission::broken_rules(console);
+    if arguments.mode.graded && total.runs == plan.runs() {
+        print_grade(&mut grade, plan.jobs, caller, console)?;
     }
     let is_well = total.failed == 0 && grade.broken_rules.is_empty();
-    if is_graded {
-        grade.notes.extend(limits::of_memory(plan.jobs));
-        write!(console.out, "{grade}")?;
-    }
     write!(console.out, "{objection}")?;
     if arguments.seeds.is_default() && is_well {
         print_hint(catalogue, arguments, console)?;
     }
     Ok(if is_well { WELL } else { FAILED })
+}
+
+/// Checks the grader's rules on the sources, and prints the points.
+fn print_grade(
+    grade: &mut Grade,
+    jobs: usize,
+    caller: Caller,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    if caller == Caller::Main {
+        console.out.flush()?;
+        grade.broken_rules = admission::broken_rules(console);
+    }
+    grade.notes.extend(limits::of_memory(jobs));
+    Ok(write!(console.out, "{grade}")?)
+}
+
+fn print_left_out(runs: u64, console: &mut Console<'_>) -> Result<(), Stop> {
+    if runs > 0 {
+        writeln!(console.out, "{} skipped after the endless loop", count(runs as usize, "run"))?;
+    }
+    Ok(())
 }
 
 /// Prints the sums. `replay` is the command for the first failure.

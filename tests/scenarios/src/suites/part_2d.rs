@@ -2,12 +2,13 @@
 //! 19, 29 and so on.
 
 use super::background::agree_on;
+use super::raft_snapshots::{check_installed, require_snapshots};
 use super::scenarios;
-use harness::property::{Rule, Skipped};
+use harness::property::Rule;
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::{NodeId, Persister};
-use raft::{Freedom, View};
+use raft::View;
 
 scenarios! { "2d" names_2d, RaftCluster;
     snapshot_basic_2d: 3 reliable snapshots, 2 results
@@ -56,34 +57,6 @@ const LONG_ROUND: u64 = 15;
 /// for its term and a command of up to ten digits, and 3 for its index. The current term and the
 /// vote may take 40 bytes.
 const MAX_STATE_BYTES: usize = MAX_ENTRIES as usize * 16 + 40;
-
-/// Ends a script that is about snapshots, if the Raft declares that it has none.
-pub(super) fn require_snapshots(lab: &RaftLab) -> Outcome {
-    ensure!(!lab.allows(Freedom::NoSnapshots), Skipped::NoSnapshots, "the Raft has no snapshots");
-    Ok(())
-}
-
-/// Fails unless a service has got a snapshot from a leader. A Raft from outside the lab may instead
-/// keep the entries that its snapshots cover.
-pub(super) fn check_installed(lab: &RaftLab, facts: &str) -> Outcome {
-    if lab.cluster().snapshots_installed() > 0 {
-        return Ok(());
-    }
-    ensure!(!lab.is_of_lab(), Rule::SnapshotInstalled, "{facts}");
-    // A restart shows whether the Raft has snapshots at all.
-    let cluster = lab.cluster();
-    let has_snapshot = |id| {
-        let (copy, _) = cluster.world().boot_copy(id);
-        copy.replica().is_some_and(|it| it.apply_records().since(0).iter().any(|it| it.is_snapshot))
-    };
-    ensure!(
-        lab.allows(Freedom::NoDisk) || cluster.world().ids().any(has_snapshot),
-        Rule::SnapshotInstalled,
-        "{facts}. If the Raft has no snapshots, declare `Freedom::NoSnapshots`"
-    );
-    lab.note_reached(false);
-    Ok(())
-}
 
 fn check_state_size(lab: &RaftLab) -> Outcome {
     if !lab.is_of_lab() {

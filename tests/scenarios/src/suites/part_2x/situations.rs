@@ -1,7 +1,7 @@
 //! Scenarios that choose each timeout and each delivery, so that every message meets servers in
 //! every state. `tests/scenarios/SITUATIONS.md` lists the situations that they reach.
 
-use crate::suites::part_2d::{check_installed, require_snapshots};
+use crate::suites::raft_snapshots::{check_installed, require_snapshots};
 use harness::internal::ManualCluster;
 use harness::property::NoProgress;
 use harness::raft_cluster::{RaftLab, Retry};
