@@ -150,7 +150,6 @@ properties! {
         FewestMoves = "fewest moves",
         FutureConfigurations = "future configurations",
         IgnoresEarlierTerms = "ignores earlier terms",
-        HalfIsNoMajority = "half is no majority",
         Index = "index",
         InvalidRequest = "invalid request",
         Memory = "memory",
@@ -172,5 +171,7 @@ properties! {
         StateSize = "state size",
         Term = "term",
         View = "view",
+        // New variants come last, so that the others keep their numbers.
+        HalfIsNoMajority = "half is no majority",
     }
 }
