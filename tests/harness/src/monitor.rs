@@ -123,10 +123,11 @@ impl Step<'_> {
     /// Returns whether the server shows an entry in its log, or has a snapshot that reaches it.
     fn has(&self, entry: LogId) -> bool {
         let Some(view) = self.view else { return false };
-        match view.entry(self.disk, entry.index) {
-            Some((term, _)) => term == entry.term,
-            None => entry.index <= view.last_included().index,
+        if entry.index <= view.last_included().index {
+            return true;
         }
+        let is_held = view.log().contains(&entry.index);
+        is_held && view.entry(self.disk, entry.index).is_some_and(|(term, _)| term == entry.term)
     }
 }
 

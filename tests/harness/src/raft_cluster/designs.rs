@@ -49,8 +49,7 @@ impl Design {
     }
 
     pub fn allows(&self, freedom: Freedom) -> bool {
-        let must_be_declared = matches!(freedom, Freedom::NoDisk | Freedom::NoSnapshots);
-        self.declared.is_some_and(|declared| !must_be_declared || declared.contains(&freedom))
+        self.declared.is_some_and(|declared| declared.contains(&freedom))
     }
 
     pub fn has_used(&self, freedom: Freedom) -> bool {
@@ -68,7 +67,7 @@ impl Design {
     /// Adds the freedoms that the Raft has used without permission to the facts of a failure.
     pub fn add_causes(&self, facts: &mut String) {
         for &(freedom, cause) in &[(Freedom::PreVote, PRE_VOTE), (Freedom::NoOp, NO_OP)] {
-            if self.has_used(freedom) && !self.allows(freedom) {
+            if self.has_used(freedom) && self.is_of_lab() {
                 *facts = format!("{facts}. Likely cause: {cause}. {ANY_RAFT}");
             }
         }

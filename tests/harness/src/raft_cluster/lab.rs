@@ -39,8 +39,8 @@ impl RaftLab {
         self.below(1 << 31).to_string().into_bytes()
     }
 
-    /// Returns whether the Raft may use a freedom. A solution of lab 2 may use none. Any other Raft
-    /// must declare only that it lacks a disk or snapshots. Added in version 0.7.0.
+    /// Returns whether the Raft declares a freedom, and the run isn't graded. Added in version
+    /// 0.7.0.
     pub fn allows(&self, freedom: Freedom) -> bool {
         self.cluster().design.allows(freedom)
     }
@@ -51,10 +51,10 @@ impl RaftLab {
         self.cluster().design.has_used(freedom)
     }
 
-    /// Returns whether a freedom is both [allowed](Self::allows) and [used](Self::has_used). Added
-    /// in version 0.7.0.
+    /// Returns whether a Raft from [outside the lab](Self::is_of_lab) has [used](Self::has_used) a
+    /// freedom. Added in version 0.7.0.
     pub fn adapts_to(&self, freedom: Freedom) -> bool {
-        self.allows(freedom) && self.has_used(freedom)
+        !self.is_of_lab() && self.has_used(freedom)
     }
 
     /// Returns whether the Raft must follow the rules and limits of lab 2. In a graded run, each

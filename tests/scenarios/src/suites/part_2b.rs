@@ -43,14 +43,14 @@ scenarios! { "2b" names_2b, RaftCluster;
 
 /// Fails unless a command has the expected index, or a later one because of allowed no-ops.
 fn check_index(lab: &RaftLab, index: u64, expected: u64) -> Outcome {
-    let follows_no_ops = index > expected && lab.allows(Freedom::NoOp);
+    let follows_no_ops = index > expected && !lab.is_of_lab();
     ensure!(index == expected || follows_no_ops, Rule::Index, "got {index}, not {expected}");
     Ok(())
 }
 
 async fn basic_agree_2b(lab: RaftLab) -> Outcome {
     for expected in 1..=3 {
-        if !lab.has_used(Freedom::NoOp) && !lab.allows(Freedom::NoOp) {
+        if !lab.has_used(Freedom::NoOp) && lab.is_of_lab() {
             lab.demand_uncommitted(expected)?;
         }
         let index = lab.one_number(expected * 100, lab.servers(), Retry::No).await?;
@@ -167,7 +167,7 @@ async fn fail_no_agree_2b(lab: RaftLab) -> Outcome {
     let Some(id) = lab.start(leader, b"30") else {
         fail!(NoProgress::AcceptsCommands, "leader n{leader} refused a command");
     };
-    let follows_no_ops = id.index.get() > 3 && lab.allows(Freedom::NoOp);
+    let follows_no_ops = id.index.get() > 3 && !lab.is_of_lab();
     let is_expected = (2..=3).contains(&id.index.get()) || follows_no_ops;
     ensure!(is_expected, Rule::Index, "got {}, not 2 or 3", id.index);
     lab.one_number(1000, n, Retry::Yes).await?;

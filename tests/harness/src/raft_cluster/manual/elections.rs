@@ -73,7 +73,7 @@ impl ManualCluster {
             }
             self.campaign_past(witness, status.term)?;
             self.round_trip(leader, witness)?;
-            if self.lab.allows(Freedom::DropsStaleRequests) && self.status(leader).is_leader {
+            if !self.lab.is_of_lab() && self.status(leader).is_leader {
                 return self.restart(leader);
             }
         }

@@ -25,7 +25,7 @@ fn miss_rule(lab: &RaftLab, property: NoProgress, facts: String) -> Outcome {
 }
 
 pub(super) async fn double_vote_2x(lab: RaftLab) -> Outcome {
-    if lab.allows(Freedom::PreVote) {
+    if !lab.is_of_lab() {
         return double_vote_with_pre_vote(&lab)?.release_and_agree().await;
     }
     ask_for_two_votes(&lab, 4, None).await
@@ -87,7 +87,7 @@ pub(super) async fn ask_for_two_votes(
 }
 
 pub(super) async fn stale_votes_2x(lab: RaftLab) -> Outcome {
-    if lab.allows(Freedom::PreVote) {
+    if !lab.is_of_lab() {
         return stale_votes_with_pre_vote(&lab)?.release_and_agree().await;
     }
     let cluster = ControlledCluster::start(&lab).await?;

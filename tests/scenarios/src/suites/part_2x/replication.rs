@@ -47,7 +47,7 @@ impl ControlledCluster {
 }
 
 pub(super) async fn figure_8_2x(lab: RaftLab) -> Outcome {
-    if lab.allows(Freedom::NoOp) {
+    if !lab.is_of_lab() {
         return figure_8_with_no_ops(&lab, Figure8::Replaced)?.release_and_agree().await;
     }
     let cluster = ControlledCluster::new(lab.clone());
@@ -82,7 +82,7 @@ pub(super) async fn figure_8_2x(lab: RaftLab) -> Outcome {
 }
 
 pub(super) async fn figure_8_committed_2x(lab: RaftLab) -> Outcome {
-    if lab.allows(Freedom::NoOp) {
+    if !lab.is_of_lab() {
         return figure_8_with_no_ops(&lab, Figure8::Committed)?.release_and_agree().await;
     }
     let cluster = ControlledCluster::new(lab.clone());
