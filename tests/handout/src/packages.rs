@@ -129,10 +129,10 @@ fn add_module(
 }
 
 /// Evaluates what follows `#[cfg(`: a feature, `not` with a feature, or `any` with several. In other
-/// conditions, only the first feature counts.
+/// conditions, only the first feature counts. A hand-out has the code of all platforms, and no tests.
 fn is_met(condition: &str, is_on: &dyn Fn(&str) -> bool) -> bool {
     if !condition.contains("feature") {
-        return false;
+        return !condition.contains("test");
     }
     let mut features = condition.split('"').skip(1).step_by(2);
     if condition.starts_with("any(") {
@@ -250,7 +250,9 @@ impl Manifests {
             if is_optional && !features.contains(&format!("{package}/dep:{name}")) {
                 continue;
             }
-            let mut dependency = match &self.workspace["dependencies"][name] {
+            let is_own = how.get("version").is_some() && how.get("path").is_none();
+            let source = if is_own { how } else { &self.workspace["dependencies"][name] };
+            let mut dependency = match source {
                 Value::Table(table) => table.clone(),
                 version => Table::from_iter([("version".to_string(), version.clone())]),
             };
