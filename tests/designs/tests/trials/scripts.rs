@@ -59,6 +59,7 @@ const FOUND: &[Row] = &[
     ("lab3_cache", "kv_no_timeout", "cut_from_leader_3x", "progress"),
     ("lab3_cache", "kv_no_timeout", "unreliable_one_key_3a", "time limit"),
     ("lab4b_parcels", "deletes_any_parcel", "late_deletion_4x", "no shard is lost"),
+    ("lab4b_parcels", "reads_parcels", "stale_client_4x", "linearizability"),
     ("lab4b_parcels", "sends_once", "old_messages_4x", "progress"),
 ];
 
