@@ -104,8 +104,10 @@ pub(super) async fn stale_snapshot_2x(lab: RaftLab) -> Outcome {
         cluster.restart(2)?;
         deliver_recent_again(cluster, 2)?;
     }
-    overtake_snapshot(cluster, Known::WithLaterApplied, false)?;
-    deliver_recent_again(cluster, 2)?;
+    for refuses_first in [false, true] {
+        overtake_snapshot(cluster, Known::WithLaterApplied, refuses_first)?;
+        deliver_recent_again(cluster, 2)?;
+    }
     cluster.try_elect(2, &[1])?;
     deliver_all_again(cluster, 2)?;
     cluster.release_and_agree().await
