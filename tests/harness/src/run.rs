@@ -128,14 +128,12 @@ pub trait Testbed: Sized + 'static {
     fn complete_report(&self, _report: &mut Report) {}
 
     /// Learns more about a failure than the run has shown: goes on with the run, or makes a twin.
-    /// Returns the key that the failure is about, if it finds one.
-    #[doc(hidden)]
+    /// Returns the key that the failure is about, if it finds one. Added in version 0.8.0.
     fn examine(_run: &Script<Self>, _twin: &Twin<'_, Self>, _: &mut Report) -> Option<String> {
         None
     }
 
-    /// Returns the name of a key's shard, if the service has shards.
-    #[doc(hidden)]
+    /// Returns the name of a key's shard, if the service has shards. Added in version 0.8.0.
     fn shard_of(&self, _key: &str) -> Option<String> {
         None
     }

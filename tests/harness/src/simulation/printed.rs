@@ -19,7 +19,7 @@ pub(super) struct Printed {
 
 impl Printed {
     pub fn new(trace: &Trace) -> Self {
-        let source = SOURCE.get().copied().filter(|_| trace.is_on());
+        let source = if trace.is_on() { SOURCE.get().copied() } else { None };
         let printed = Self { source, notes: Vec::new() };
         printed.discard();
         printed

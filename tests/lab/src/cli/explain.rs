@@ -86,14 +86,16 @@ fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Failure) -> S
     // A run in an endless loop would hang again.
     let again = (!is_endless(run)).then(|| TimedRun::of(case, seed).run(&options, STEP_TIMEOUT));
     let calls = again.as_ref().map(|it| it.backtrace.as_slice()).unwrap_or_default();
-    // With a trace, a failure has its story.
-    let is_same = |it: &&Report| {
-        let has_same_property = it.outcome.as_ref().is_err_and(|it| it.property == why.property);
-        it.fingerprint == run.fingerprint && has_same_property
-    };
-    let told = again.as_ref().filter(is_same).and_then(|it| it.outcome.as_ref().err());
-    let differs = again.as_ref().filter(|_| told.is_none());
-    let why = told.unwrap_or(why);
+    let (mut why, mut differs) = (why, None);
+    if let Some(again) = &again {
+        match &again.outcome {
+            // With a trace, a failure has its story.
+            Err(told) if again.fingerprint == run.fingerprint && told.property == why.property => {
+                why = told;
+            }
+            _ => differs = Some(again),
+        }
+    }
     let replay = catalogue.replay_command(name, seed);
     let mut text = format!("  scenario:  {name}\n  seed:      {seed}\n");
     text.push_str(&reason(why));
