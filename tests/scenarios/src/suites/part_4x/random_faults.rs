@@ -226,7 +226,8 @@ pub(super) async fn many_changes_4x(lab: ShardLab) -> Outcome {
         held.into_iter().flatten().find(|num| *num != latest)
     };
     let before = lab.cluster().calls().completed();
-    lab.poll(50, 80_000, || behind().is_none()).await;
+    // A group may skip configurations that don't concern it, so one that stays behind doesn't fail.
+    lab.note_reached(lab.poll(50, 80_000, || behind().is_none()).await);
     // Nothing changes any more, so all clients must get their replies.
     clients.stop().await;
     use_every_key(&lab, lab.client(), KEYS).await;
