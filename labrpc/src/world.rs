@@ -25,6 +25,7 @@ pub(crate) use intercept::Due;
 pub use node::Traffic;
 pub use totals::Totals;
 
+use crate::calls::Calls;
 use crate::id::NodeId;
 use crate::links::Links;
 use crate::network::Network;
@@ -114,6 +115,7 @@ pub struct World<P: Process> {
     links: Links,
     /// How long it takes until others notice a crash, or `None` if they never do.
     crash_notice: Option<Duration>,
+    calls: Option<Box<Calls<P::Message>>>,
     nodes: Vec<Node<P>>,
     /// Future events, by time. The `u64` is a counter, so that events at the same time happen in
     /// the order in which they were scheduled.
@@ -149,6 +151,7 @@ impl<P: Process + Clone> Clone for World<P> {
         Self {
             network: self.network.clone(),
             links: self.links.clone(),
+            calls: self.calls.clone(),
             nodes: self.nodes.clone(),
             queue: self.queue.clone(),
             in_flight: self.in_flight.clone(),
@@ -185,6 +188,7 @@ impl<P: Process> World<P> {
             network,
             links: Links::default(),
             crash_notice: None,
+            calls: None,
             nodes: Vec::new(),
             queue: BinaryHeap::new(),
             next_in_queue: 0,

@@ -2,10 +2,11 @@
 
 use super::node::Busy;
 use super::{QueuedEvent, World};
+use crate::calls::{CHECK_INTERVAL, Calls, draw_delay};
 use crate::id::NodeId;
 use crate::process::{Codec, Kind, Process};
 use crate::rng::Rng;
-use crate::time::SimTime;
+use crate::time::{SimTime, duration_text, nanos};
 use crate::trace::{Event, EventCode, Fingerprint, Loss};
 use std::fmt;
 use std::time::Duration;
@@ -31,7 +32,8 @@ pub(super) struct InFlight {
     /// Whether this is a reply that survives a cut of its link and a crash of its sender while it
     /// is in transit.
     pub ignores_changes: bool,
-    /// Whether this isn't a message, but the news that the connection to `from` broke.
+    /// Whether this isn't a message, but the news that the connection to `from` broke. With
+    /// `bytes`, it is the news that a call to `from` has failed.
     pub is_news: bool,
     /// Whether its sender has crashed before the message could leave.
     pub is_withdrawn: bool,
@@ -61,7 +63,67 @@ impl<P: Process> World<P> {
         {
             simulated.originals.push((bytes.clone(), format!("{message:?}")));
         }
-        self.send_bytes(from, to, (self.codec.kind)(message), bytes);
+        let kind = (self.codec.kind)(message);
+        if let (Some(calls), Kind::Reply) = (&mut self.calls, kind) {
+            calls.close(message);
+        }
+        self.send_bytes(from, to, kind, bytes);
+    }
+
+    /// Sets how long it takes until a node is told that another one is down ([`Process::on_lost`]),
+    /// as with TCP on one machine. When a node crashes, all nodes that have exchanged messages with
+    /// it are told. Later, a node is told each time that it sends a message to a node that is down.
+    /// Over a cut link, no node is told. With the default, `None`, nodes are never told.
+    pub fn set_crash_notice(&mut self, after: Option<Duration>) {
+        self.crash_notice = after;
+        let text = || after.map_or("never".to_string(), duration_text);
+        self.record(EventCode::Tune, None, 3, after.map_or(u64::MAX, nanos), || Event::Tune {
+            now: format!("crashes are noticed: {}", text()),
+        });
+    }
+
+    /// From now on, tells a caller when its call fails, as the network of the Go labs does. A call
+    /// fails at once if its request or reply is lost at random. It fails after a while if its link
+    /// is cut or its callee is down, also while the callee works on it. A caller may get several
+    /// results of one call, and should use the first. Added in version 0.8.0.
+    pub fn track_calls(&mut self, calls: Calls<P::Message>) {
+        self.calls = Some(Box::new(calls));
+    }
+
+    /// Fails the call of a lost message.
+    #[cold]
+    fn fail_lost_call(&mut self, lost: &InFlight, why: Loss) {
+        let (Some(calls), Ok(message)) = (&self.calls, (self.codec.decode)(&lost.bytes)) else {
+            return;
+        };
+        let longest = match (why, lost.kind) {
+            (Loss::CutWhenSent | Loss::ReceiverDown, Kind::Request) => calls.dead_link_delay,
+            _ => Duration::ZERO,
+        };
+        let call = (calls.number)(&message);
+        match lost.kind {
+            Kind::Request => self.fail_call(call, lost.from, lost.to, longest),
+            Kind::Reply => self.fail_call(call, lost.to, lost.from, longest),
+        }
+    }
+
+    /// Fails the calls that a callee works on, if their caller and callee are `broken`.
+    pub(super) fn fail_open_calls(&mut self, broken: &dyn Fn(NodeId, NodeId) -> bool) {
+        let Some(calls) = &mut self.calls else { return };
+        for (call, (caller, callee)) in calls.take_open(broken) {
+            self.fail_call(call, caller, callee, CHECK_INTERVAL);
+        }
+    }
+
+    fn fail_call(&mut self, call: u64, caller: NodeId, callee: NodeId, longest: Duration) {
+        let Some(calls) = &self.calls else { return };
+        let mut bytes = Vec::new();
+        (self.codec.encode)(&(calls.failure)(call), &mut bytes);
+        let slot = self.store_news(caller, callee);
+        self.in_flight[slot as usize].as_mut().expect("it was just stored").bytes = bytes;
+        // Even a reliable network takes time. Otherwise, a caller that retries would stop the clock.
+        let delay = self.network.delay.start + draw_delay(self.seed, call, longest);
+        self.schedule(self.now + delay, QueuedEvent::Arrival(slot));
     }
 
     /// Sends raw bytes as a request from `from`, to test hostile input. If they can't be decoded,
@@ -219,6 +281,9 @@ impl<P: Process> World<P> {
             return;
         }
         self.totals.dropped += 1;
+        if self.calls.is_some() {
+            self.fail_lost_call(&flight, why);
+        }
         let InFlight { from, to, sent, digest, bytes, .. } = flight;
         let details = from.index() as u64 | (why as u64) << 16;
         let codec = self.codec;
@@ -360,7 +425,13 @@ impl<P: Process> World<P> {
                 self.reconnect(id, peer);
             }
             self.record(EventCode::Lost, Some(id), peer.index() as u64, 0, || Event::Lost { peer });
-            self.run_step(id, |process, cx| process.on_lost(cx, peer));
+            if self.calls.is_some()
+                && let Ok(failure) = (self.codec.decode)(&flight.bytes)
+            {
+                self.run_step(id, |process, cx| process.on_message(cx, peer, failure));
+            } else {
+                self.run_step(id, |process, cx| process.on_lost(cx, peer));
+            }
             return;
         }
         let message = match (self.codec.decode)(&flight.bytes) {
@@ -374,6 +445,9 @@ impl<P: Process> World<P> {
             }
         };
         let InFlight { from, to, kind, is_rpc, sent, bytes, digest, .. } = flight;
+        if let (Some(calls), Kind::Request) = (&mut self.calls, kind) {
+            calls.open(&message, from, to);
+        }
         let traffic = &mut self.nodes[to.index()].traffic;
         traffic.bytes += bytes.len() as u64;
         if is_rpc {

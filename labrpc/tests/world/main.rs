@@ -2,6 +2,7 @@
 //! that the tests run.
 
 mod batches;
+mod calls;
 mod clock;
 mod connections;
 mod crash;
