@@ -4,6 +4,7 @@
 //! | user | what it needs |
 //! |---|---|
 //! | `playground` | [`clients`], to drive clients without a script |
+//! | `golab` | [`Foreign`] |
 //! | `lab` | [`has_stopped`], [`read_printed_with`] |
 //! | `scenarios` | [`add_note`], [`names`], [`run_and_examine`], [`UNDECIDED`], [`will_stop`], [`reference`](mod@reference), and the methods in `gateway_cluster/changes.rs` |
 //! | `scenarios`, with the feature `lab2` | `ManualCluster` |
@@ -16,10 +17,29 @@ pub use crate::run::run_and_examine;
 pub use crate::simulation::printed::read_printed_with;
 pub use crate::story::names;
 
+use crate::node::AnyMessage;
+use crate::simulation::Simulation;
 use crate::simulation::progress::ProgressCounter;
-use labrpc::Record;
+use labrpc::{Codec, Record, Wire};
 use raft::Index;
 use std::any::Any;
+
+/// A solution in another language. Its logs are opaque, and its master's changes have no replies.
+/// The methods select it for a lab.
+#[derive(Clone, Copy, Debug)]
+pub struct Foreign {
+    /// Encodes the messages of all nodes.
+    pub codec: Codec<AnyMessage>,
+    /// Sets up each simulation, before its first node starts.
+    pub prepare: fn(&mut Simulation),
+}
+
+impl Foreign {
+    /// Hides the type of a message.
+    pub fn message(message: impl Wire + 'static) -> AnyMessage {
+        AnyMessage::new(message)
+    }
+}
 
 /// Adds a note after the records of its event, unless the trace begins later.
 pub fn add_note(trace: &mut Vec<Record>, note: Record) {

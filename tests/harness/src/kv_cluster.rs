@@ -23,6 +23,7 @@ pub use reference::{KvClerkNode, ReferenceKv};
 
 use crate::Outcome;
 use crate::client_history::{ClientHistory, list_waiters};
+use crate::internal::Foreign;
 use crate::node::{AnyMessage, Cx, Node};
 use crate::raft_cluster::show_config;
 use crate::run::{Options, Testbed};
@@ -96,6 +97,7 @@ pub struct KvImpl {
     codec: Codec<AnyMessage>,
     server: fn(&mut Cx<'_>, &[NodeId], &rsm::Config) -> Node,
     clerk: fn(&mut Cx<'_>, &[NodeId]) -> Node,
+    foreign: Option<Foreign>,
 }
 
 impl KvImpl {
@@ -105,7 +107,15 @@ impl KvImpl {
             codec: AnyMessage::codec::<L::Message>(),
             server: |cx, servers, config| Node::server(cx, |cx| L::server(cx, servers, config)),
             clerk: |cx, servers| Node::kv_clerk(cx, |cx| L::clerk(cx, servers)),
+            foreign: None,
         }
+    }
+}
+
+impl Foreign {
+    /// Selects a solution of lab 3.
+    pub fn kv<L: Lab3>(self) -> KvImpl {
+        KvImpl { foreign: Some(self), ..KvImpl::of::<L>() }
     }
 }
 
@@ -125,6 +135,9 @@ impl KvCluster {
     pub fn new(kv: KvImpl, setup: Setup, seed: u64, trace: Trace) -> Self {
         let network = setup.network.clone();
         let mut simulation = Simulation::new(seed, network, kv.codec, trace, setup.limits);
+        if let Some(foreign) = kv.foreign {
+            (foreign.prepare)(&mut simulation);
+        }
         let config = setup.config.clone();
         // While a snapshot is saved in parts, the log may exceed the limit.
         let limit = config.max_raft_state.filter(|_| config.part_bytes.is_none());

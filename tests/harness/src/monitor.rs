@@ -142,6 +142,11 @@ pub fn all(servers: usize) -> Vec<Box<dyn Monitor>> {
     all_for(servers, VoteWrite::AtOnce)
 }
 
+/// Creates the monitors that need no knowledge of logs.
+pub(crate) fn of_terms() -> Vec<Box<dyn Monitor>> {
+    vec![Box::new(election_safety::ElectionSafety::default())]
+}
+
 pub(crate) fn all_for(servers: usize, vote_write: VoteWrite) -> Vec<Box<dyn Monitor>> {
     vec![
         Box::new(election_safety::ElectionSafety::default()),

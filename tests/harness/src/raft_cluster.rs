@@ -16,6 +16,7 @@ pub use never_cloned::NeverCloned;
 pub use server::{Applier, Server};
 
 use crate::Failure;
+use crate::internal::Foreign;
 use crate::node::{AnyMessage, Cx, Node};
 use crate::property::{Rule, Skipped};
 use crate::run::{Monitors, Options, Report, Testbed};
@@ -86,6 +87,7 @@ pub struct RaftImpl {
     boot: fn(&mut Cx<'_>, &[NodeId], &Setup) -> Node,
     /// Returns what a Raft from outside the lab declares, and `None` for a solution of lab 2.
     freedoms: fn() -> Option<&'static [Freedom]>,
+    foreign: Option<Foreign>,
 }
 
 impl RaftImpl {
@@ -95,6 +97,7 @@ impl RaftImpl {
         Self {
             codec: AnyMessage::codec::<R::Message>(),
             freedoms: declared_by::<R>,
+            foreign: None,
             boot: |cx, ids, setup| {
                 let (config, applier) = (setup.config.clone(), setup.applier.clone());
                 Node::raft(cx, |cx| Server::<R>::boot(cx, ids, config, applier))
@@ -119,11 +122,23 @@ impl RaftImpl {
         Self {
             codec: AnyMessage::codec::<R::Message>(),
             freedoms: declared_by::<R>,
+            foreign: None,
             boot: |cx, ids, setup| {
                 let (config, applier) = (setup.config.clone(), setup.applier.clone());
                 Node::raft(cx, |cx| Server::<R>::boot(cx, ids, config, applier).with_debug_text())
             },
         }
+    }
+}
+
+impl Foreign {
+    /// Selects a Raft. `freedoms` returns `None` if it must follow the rules of the course's tests.
+    pub fn raft(
+        self,
+        boot: fn(&mut Cx<'_>, &[NodeId], &Setup) -> Node,
+        freedoms: fn() -> Option<&'static [Freedom]>,
+    ) -> RaftImpl {
+        RaftImpl { codec: self.codec, boot, freedoms, foreign: Some(self) }
     }
 }
 
@@ -145,7 +160,9 @@ impl RaftCluster {
     pub fn new(raft: RaftImpl, mut setup: Setup, seed: u64, trace: Trace) -> Self {
         let network = setup.network.clone();
         let mut simulation = Simulation::new(seed, network, raft.codec, trace, setup.limits);
-        let design = Rc::new(Design::new((raft.freedoms)(), setup.servers, setup.config.pre_vote));
+        let mut design = Design::new((raft.freedoms)(), setup.servers, setup.config.pre_vote);
+        design.is_opaque = raft.foreign.is_some();
+        let design = Rc::new(design);
         if design.allows(Freedom::NoSnapshots) {
             setup.applier = Applier::Plain;
         }
@@ -153,6 +170,10 @@ impl RaftCluster {
         let mut monitor = simulation.next_cluster(setup.servers, setup.monitors);
         if design.allows(Freedom::NoDisk) {
             monitor = monitor.without_disks();
+        }
+        if let Some(foreign) = raft.foreign {
+            (foreign.prepare)(&mut simulation);
+            monitor = monitor.opaque();
         }
         let ids = simulation.boot(monitor, Box::new(move |cx, ids| (raft.boot)(cx, ids, &setup)));
         if !design.is_of_lab() {

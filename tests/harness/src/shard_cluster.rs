@@ -20,6 +20,7 @@ pub(crate) use moves::STUCK_NOTE;
 pub use reference::{MasterClerkNode, ReferenceShardKv, ShardClerkNode};
 
 use crate::client_history::{ClientHistory, list_waiters};
+use crate::internal::Foreign;
 use crate::kv_cluster::{KvTestbed, service_config, show_service_config};
 use crate::node::{AnyMessage, Cx, Node};
 use crate::property::{FailureKind, Rule};
@@ -104,6 +105,7 @@ pub struct ShardImpl {
     group: fn(&mut Cx<'_>, &GroupInfo<'_>, &rsm::Config) -> Node,
     clerk: fn(&mut Cx<'_>, &[NodeId]) -> Node,
     is_reference: bool,
+    foreign: Option<Foreign>,
 }
 
 impl ShardImpl {
@@ -124,6 +126,7 @@ impl ShardImpl {
             group: |_, _, _| unreachable!("lab 4A has no groups"),
             clerk: |_, _| unreachable!("lab 4A has no store"),
             is_reference: false,
+            foreign: None,
         }
     }
 
@@ -138,7 +141,15 @@ impl ShardImpl {
             group: |cx, info, config| Node::server(cx, |cx| L::group(cx, info, config)),
             clerk: |cx, masters| Node::kv_clerk(cx, |cx| L::clerk(cx, masters)),
             is_reference: false,
+            foreign: None,
         }
+    }
+}
+
+impl Foreign {
+    /// Selects a solution of labs 4A and 4B.
+    pub fn store<L: Lab4B>(self) -> ShardImpl {
+        ShardImpl { foreign: Some(self), ..ShardImpl::of_store::<L>() }
     }
 }
 
@@ -170,6 +181,9 @@ impl ShardCluster {
     pub fn new(nodes: ShardImpl, setup: Setup, seed: u64, trace: Trace) -> Self {
         let network = setup.network.clone();
         let mut simulation = Simulation::new(seed, network, nodes.codec, trace, setup.limits);
+        if let Some(foreign) = nodes.foreign {
+            (foreign.prepare)(&mut simulation);
+        }
         let monitor = ShardMonitor::new(nodes.is_reference);
         let moves = Rc::clone(&monitor.moves);
         if setup.monitors && setup.across_groups {
@@ -228,6 +242,17 @@ impl ShardCluster {
         };
         self.groups.insert(gid, self.simulation.boot(monitor, Box::new(boot)));
     }
+}
+
+fn has_concurrent_changes(calls: &ClientHistory<MasterModel>) -> bool {
+    let mut last_end = 0;
+    for change in calls.operations().iter().filter(|it| !matches!(it.op, Op::Query { .. })) {
+        if change.call < last_end {
+            return true;
+        }
+        last_end = change.end.as_ref().map_or(u64::MAX, |(end, _)| *end);
+    }
+    false
 }
 
 /// Returns the rare event that a reply of the master shows, if any.
@@ -343,6 +368,10 @@ impl Testbed for ShardCluster {
     fn check_histories(&self) -> Outcome {
         self.calls.outcome(check_kv(self.calls.operations(), DEFAULT_LIMIT).verdict)?;
         for Master { calls, .. } in &self.masters {
+            // A later query gives the number of a change, which is right only without other changes.
+            if self.nodes.foreign.is_some() && has_concurrent_changes(calls) {
+                continue;
+            }
             let outcome = |is_strict| {
                 let rules = Rules { model: *calls.model(), is_strict };
                 calls.outcome(check(&rules, calls.operations(), DEFAULT_LIMIT).verdict)

@@ -419,6 +419,7 @@ impl Simulation {
             let role = match (is_leader, has_campaigned) {
                 (true, _) => "leads",
                 (false, true) => "has campaigned in",
+                (false, false) if replica.view().is_none() => "is in",
                 (false, false) => "follows in",
             };
             format!("{id} {role} {term} (commit index {commit}, last entry {last})")

@@ -23,6 +23,7 @@ mod check_history;
 mod determinism;
 mod diff;
 mod explain;
+mod foreign;
 mod fuzz;
 mod grade;
 mod limits;
@@ -177,6 +178,9 @@ fn grammar(catalogue: &Catalogue) -> clap::Command {
     let program = catalogue.program();
     let examples = examples(catalogue);
     let mut grammar = CommandLine::command().bin_name(program).after_help(examples);
+    if foreign::is_foreign(catalogue) {
+        return foreign::adapt_grammar(grammar);
+    }
     if play::raft_of(catalogue).is_none() {
         grammar = grammar.mut_subcommand("play", |it| it.hide(true));
     }
@@ -229,7 +233,9 @@ fn check_first_word(
     if selects(word) && !(word == "kvraft" && has_subcommand) {
         return Ok(());
     }
-    if let Some((_, program, _)) = PROGRAMS.iter().find(|(words, ..)| words.contains(&word)) {
+    if let Some((_, program, _)) = PROGRAMS.iter().find(|(words, ..)| words.contains(&word))
+        && !foreign::is_foreign(catalogue)
+    {
         let is_here = catalogue.is_reference() && catalogue.program() == PROGRAM;
         let place = if is_here { "" } else { " in the labs' repository" };
         return Err(bad(format!(
@@ -254,6 +260,9 @@ fn dispatch(
     caller: Caller,
     console: &mut Console<'_>,
 ) -> Result<u8, Stop> {
+    if foreign::is_foreign(catalogue) {
+        foreign::check_words(&words)?;
+    }
     let grammar = grammar(catalogue);
     check_first_word(catalogue, &grammar, &words)?;
     let matches = grammar.try_get_matches_from(words);

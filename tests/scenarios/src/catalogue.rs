@@ -35,6 +35,8 @@ pub type Describer = Arc<dyn Fn(&Options) -> serde_json::Value + Send + Sync>;
 pub struct Case {
     /// The scenario.
     pub scenario: Scenario,
+    /// The part in the default numbering, even if the scenario has the names of a later year.
+    pub(crate) default_part: &'static str,
     reads: Reads,
     is_graded: bool,
     describe: Describer,
@@ -44,7 +46,8 @@ pub struct Case {
 impl Case {
     /// Creates a case from a scenario, a function that describes its cluster, and one that runs it.
     pub fn new(scenario: Scenario, describe: Describer, runner: Runner) -> Self {
-        Self { scenario, reads: Reads::Log, is_graded: false, describe, runner }
+        let default_part = scenario.part;
+        Self { scenario, default_part, reads: Reads::Log, is_graded: false, describe, runner }
     }
 
     /// Creates a case that tests an implementation with a scenario.
@@ -182,13 +185,26 @@ pub struct Catalogue {
     scale: Option<Measure>,
     /// Only the reference has a server.
     pub(crate) server: Option<MeasureServer>,
-    pub(crate) is_textbook: bool,
+    pub(crate) origin: Origin,
     program: String,
     test_seeds: Option<u64>,
     reads: Reads,
     is_graded: bool,
     /// The year whose numbering patterns use, if the user has named one.
     year: Option<u16>,
+}
+
+/// Compiles what a case needs, or says why it can't.
+pub(crate) type Compile = fn(&Case) -> Result<(), String>;
+
+/// Where the solutions of a catalogue come from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Origin {
+    Crate,
+    #[cfg_attr(not(feature = "textbook"), allow(dead_code))]
+    Textbook,
+    /// They are programs in another language.
+    Foreign(Compile),
 }
 
 impl Catalogue {
@@ -200,7 +216,7 @@ impl Catalogue {
             solutions: BTreeMap::new(),
             scale: None,
             server: None,
-            is_textbook: false,
+            origin: Origin::Crate,
             program: PROGRAM.to_string(),
             test_seeds: None,
             reads: Reads::Log,

@@ -1,9 +1,13 @@
-//! What the program `lab` and the tests of this package need beyond the public interface. All of it
-//! may change in any version.
+//! What `lab`, `golab` and the tests of this package need beyond the public interface. All of it may
+//! change in any version.
 
+#[cfg(all(feature = "lab2", feature = "lab3", feature = "lab4b"))]
+pub use crate::catalogue::labs::foreign::labs_2_to_4;
 #[cfg(feature = "textbook")]
 pub use crate::catalogue::labs::textbook::textbook;
-pub use crate::catalogue::years::{explain_other_year, part_in_year, with_year};
+pub use crate::catalogue::years::{
+    explain_other_year, is_go_name_in_year, part_in_year, with_year,
+};
 pub use crate::decided::{decided_runs, tell_decided};
 #[cfg(any(feature = "lab3", feature = "lab4a"))]
 pub use crate::search::{DEVIATION, Deviations, MESSAGES, search_case};
@@ -13,7 +17,7 @@ pub use crate::suites::generic::{check_appends, token};
 #[cfg(feature = "lab2")]
 pub use crate::suites::part_2x::real_networks::has_pre_vote;
 
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Case, Catalogue, Compile, Origin};
 use crate::fuzz::{FuzzTarget, System};
 use crate::scale::Scale;
 use harness::Outcome;
@@ -42,5 +46,31 @@ pub fn has_outside_raft(catalogue: &Catalogue) -> bool {
 
 /// Returns whether this is the catalogue of the program `textbook`.
 pub fn is_textbook(catalogue: &Catalogue) -> bool {
-    catalogue.is_textbook
+    matches!(catalogue.origin, Origin::Textbook)
+}
+
+/// Returns the catalogue of solutions in another language. Each case comes with the part that its
+/// scenario has in the default numbering.
+pub fn foreign_catalogue(cases: Vec<(Case, &'static str)>, compile: Compile) -> Catalogue {
+    let mut renamed = Vec::new();
+    for (mut case, default_part) in cases {
+        case.default_part = default_part;
+        renamed.push(case);
+    }
+    let mut catalogue = Catalogue::new(renamed);
+    catalogue.origin = Origin::Foreign(compile);
+    catalogue
+}
+
+/// Returns what compiles the solutions, if they are in another language.
+pub fn foreign_compiler(catalogue: &Catalogue) -> Option<Compile> {
+    match catalogue.origin {
+        Origin::Foreign(compile) => Some(compile),
+        Origin::Crate | Origin::Textbook => None,
+    }
+}
+
+/// Returns the part of a case in the default numbering.
+pub fn default_part(case: &Case) -> &'static str {
+    case.default_part
 }

@@ -13,5 +13,6 @@ properties! {
         Traffic = "tests a limit of lab 2 on traffic",
         SlowRepair = "tests that logs are repaired as fast as lab 2 demands",
         Figure2 = "tests a rule of figure 2 that only makes elections faster",
+        Repeats = "passes, but fails if requests also arrive twice, or after their Call returned",
     }
 }

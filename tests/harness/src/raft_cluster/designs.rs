@@ -19,6 +19,8 @@ const ANY_RAFT: &str = "To test a Raft that wasn't written for this lab, use \
 pub(super) struct Design {
     /// What a Raft from outside the lab declares. `None` for a solution of lab 2.
     declared: Option<&'static [Freedom]>,
+    /// See [`RaftLab::is_opaque`](super::RaftLab::is_opaque).
+    pub is_opaque: bool,
     is_pre_vote_configured: bool,
     has_pre_vote: Cell<bool>,
     has_no_op: Cell<bool>,
@@ -36,6 +38,7 @@ impl Design {
     ) -> Self {
         Self {
             declared,
+            is_opaque: false,
             is_pre_vote_configured,
             has_pre_vote: Cell::new(false),
             has_no_op: Cell::new(false),
@@ -67,7 +70,7 @@ impl Design {
     /// Adds the freedoms that the Raft has used without permission to the facts of a failure.
     pub fn add_causes(&self, facts: &mut String) {
         for &(freedom, cause) in &[(Freedom::PreVote, PRE_VOTE), (Freedom::NoOp, NO_OP)] {
-            if self.has_used(freedom) && self.is_of_lab() {
+            if self.has_used(freedom) && self.is_of_lab() && !self.is_opaque {
                 *facts = format!("{facts}. Likely cause: {cause}. {ANY_RAFT}");
             }
         }

@@ -63,6 +63,12 @@ impl RaftLab {
         self.cluster().design.is_of_lab()
     }
 
+    /// Returns whether the last entry in a server's status is only a guess, as for a Raft in Go. It
+    /// may then steer a script, but not fail a run. Added in version 0.8.0.
+    pub fn is_opaque(&self) -> bool {
+        self.cluster().design.is_opaque
+    }
+
     /// Returns the outcome of a check that only a solution of lab 2 must pass. If another Raft fails
     /// it, the script goes on, and the run is skipped for this reason. Added in version 0.8.0.
     pub fn demand_of_lab(&self, reason: Skipped, outcome: Outcome) -> Outcome {

@@ -87,8 +87,10 @@ impl ManualCluster {
     pub fn new(lab: &RaftLab) -> Self {
         let servers = lab.servers();
         lab.check_durability_every_step();
-        let observer = Box::new(lab.world(|world| steps::StepChecker::new(world)));
-        lab.cluster_mut().simulation_mut().add_observer(observer);
+        if !lab.is_opaque() {
+            let observer = Box::new(lab.world(|world| steps::StepChecker::new(world)));
+            lab.cluster_mut().simulation_mut().add_observer(observer);
+        }
         lab.world(|world| {
             let delay = ACTION_TIME / 10..ACTION_TIME / 10;
             world.set_network(Network { delay, across_lives: true, ..Network::reliable() });
@@ -141,7 +143,9 @@ impl ManualCluster {
         let before = Receiver::of(&self.lab, sent.to());
         self.lab.world(|world| world.deliver_held(&sent.message));
         self.lab.simulation().outcome()?;
-        if let (Some(before), Some(after)) = (before, Receiver::of(&self.lab, sent.to())) {
+        if let (Some(before), Some(after)) = (before, Receiver::of(&self.lab, sent.to()))
+            && !self.lab.is_opaque()
+        {
             self.check_receipt(sent, &before, &after)?;
         }
         self.end_action(sent.to(), Some(sent.sender.term))
@@ -332,6 +336,10 @@ impl ManualCluster {
         for _ in 0..20 {
             self.let_time_pass(follower, Config::default().heartbeat)?;
             self.deliver(&sent)?;
+        }
+        if self.lab.is_opaque() {
+            // Its network may drop the copies of a request.
+            return Ok(());
         }
         let asks = |it: &Rc<Sent>| it.from() == follower && it.message.kind() == Kind::Request;
         // Outside the lab, a follower's request can also ask for entries.

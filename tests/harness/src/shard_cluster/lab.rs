@@ -42,6 +42,11 @@ impl ShardLab {
         self.cluster().setup.shards
     }
 
+    /// Returns whether the solution is in Go, and has the course's codec. Added in version 0.8.0.
+    pub fn is_opaque(&self) -> bool {
+        self.cluster().nodes.foreign.is_some()
+    }
+
     // ---- the master --------------------------------------------------------------------------
 
     /// Boots another master, which groups don't use, and returns its number.

@@ -55,6 +55,8 @@ enum UnsavedState {
     IsSuspicious,
     /// Nothing, because the servers have no disks.
     IsHarmless,
+    /// It goes unnoticed, until a crash does harm.
+    IsUnseen,
     Suspect(CrashOfAll),
 }
 
@@ -148,6 +150,12 @@ impl ClusterMonitor {
     /// Says that the servers save nothing, and never restart.
     pub(crate) fn without_disks(self) -> Self {
         Self { unsaved_state: UnsavedState::IsHarmless, ..self }
+    }
+
+    /// Says that only the servers' terms, roles and applied commands are known.
+    pub(crate) fn opaque(self) -> Self {
+        let monitors = self.monitors.is_some().then(monitor::of_terms);
+        Self { monitors, unsaved_state: UnsavedState::IsUnseen, ..self }
     }
 
     /// Sets the name of the cluster. The default is `servers`.

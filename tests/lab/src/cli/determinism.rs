@@ -6,11 +6,11 @@
 use super::DEFAULT_DETERMINISM_SEEDS;
 use super::arguments::{Numbering, ReadMode, SeedOptions, choose};
 use super::diff::difference;
-use super::explain;
 use super::pool::{Order, Plan, Progress};
 use super::text::{WIDTH, count, ranges, seeds, wrap};
 use super::toolkit::{Console, FAILED, Jobs, Stop, WELL, bad};
 use super::watchdog::{STEP_TIMEOUT, TimedRun, is_endless};
+use super::{explain, foreign};
 use clap::Args;
 use harness::run::{Options, Report};
 use labrpc::{Fingerprint, Trace};
@@ -47,6 +47,7 @@ pub fn determinism(
     let catalogue = arguments.numbering.apply(arguments.reads.apply(catalogue))?;
     let (scenarios, fuzz) = selected(&catalogue, &arguments.patterns, console)?;
     let cases: Vec<&Case> = scenarios.iter().copied().chain(&fuzz).collect();
+    foreign::compile(&catalogue, &cases)?;
     let range = arguments.seeds.range(DEFAULT_DETERMINISM_SEEDS);
     let jobs = arguments.jobs.count();
     let other_jobs = if jobs == 1 { 2 } else { jobs - 1 };

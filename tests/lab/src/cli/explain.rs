@@ -147,7 +147,9 @@ pub fn last_records(whole: &[Record], failure: &Failure) -> String {
         ""
     };
     let last = &trace[trace.len().saturating_sub(LAST_RECORDS)..];
-    if last.is_empty() {
+    if last.is_empty() && failure.event > 0 {
+        return String::new(); // The run wasn't traced.
+    } else if last.is_empty() {
         return "  The trace is empty: the run failed before its first event.\n".to_string();
     }
     let mut text = format!("  the last {} of the trace{rest}:\n", count(last.len(), "record"));

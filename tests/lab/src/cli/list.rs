@@ -5,6 +5,7 @@ use super::text::{WIDTH, count, wrap};
 use super::toolkit::{Console, Stop, WELL};
 use clap::Args;
 use scenarios::catalogue::{Case, Catalogue, about_part};
+use scenarios::internal::{default_part, foreign_compiler};
 use scenarios::points;
 use serde::Serialize;
 use std::fmt::Write;
@@ -48,14 +49,19 @@ pub fn list(
         writeln!(console.out, "[\n{}\n]", objects.join(",\n"))?;
         return Ok(WELL);
     }
-    for part in cases.chunk_by(|a, b| a.scenario.part == b.scenario.part) {
-        let name = part[0].scenario.part;
-        let about = about_part(name).map(|about| format!(": {about}")).unwrap_or_default();
+    let is_graded = foreign_compiler(&catalogue).is_none();
+    let heading = |case: &Case| (case.scenario.part, about_part(default_part(case)));
+    for part in cases.chunk_by(|a, b| heading(a) == heading(b)) {
+        let (name, title) = heading(part[0]);
+        let about = title.map(|about| format!(": {about}")).unwrap_or_default();
         let points: u32 = part.iter().filter_map(|case| points_of(case)).sum();
-        let (scenarios, points) = (count(part.len(), "scenario"), count(points as usize, "point"));
-        writeln!(console.out, "{name}{about} ({scenarios}, {points})\n")?;
+        let mut size = count(part.len(), "scenario");
+        if is_graded {
+            size = format!("{size}, {}", count(points as usize, "point"));
+        }
+        writeln!(console.out, "{name}{about} ({size})\n")?;
         for case in part {
-            write!(console.out, "{}", entry(case))?;
+            write!(console.out, "{}", entry(case, is_graded))?;
         }
         writeln!(console.out)?;
     }
@@ -84,12 +90,13 @@ fn object(case: &Case) -> String {
     serde_json::to_string(&object).unwrap_or_default()
 }
 
-fn entry(case: &Case) -> String {
+fn entry(case: &Case, is_graded: bool) -> String {
     let scenario = &case.scenario;
-    let points = points_of(case).map(|it| format!(" ({})", count(it as usize, "point")));
-    let mut text = format!("  {}{}\n", scenario.name, points.unwrap_or_default());
+    let points = if is_graded { points::of(scenario.name) } else { None };
+    let worth = points.map(|it| format!(" ({})", count(it.points as usize, "point")));
+    let mut text = format!("  {}{}\n", scenario.name, worth.unwrap_or_default());
     let _ = writeln!(text, "      {}", wrap(scenario.about, WIDTH - 6, 6));
-    if let Some(points) = points::of(scenario.name) {
+    if let Some(points) = points {
         let _ = writeln!(text, "      A failing seed costs {} times its share.", points.cost);
     }
     if !scenario.go.is_empty() {

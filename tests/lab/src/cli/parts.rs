@@ -1,9 +1,8 @@
 //! The table at the end of `lab run`, with one line for each part.
 
 use super::text::thousands;
-use scenarios::catalogue::about_part;
-use scenarios::internal::part_in_year;
-use scenarios::suites::Scenario;
+use scenarios::catalogue::{Case, about_part};
+use scenarios::internal::{default_part, part_in_year};
 use std::fmt;
 
 /// The width of a default terminal.
@@ -31,10 +30,11 @@ impl PartTable {
     }
 
     /// Adds the runs of a scenario.
-    pub fn add(&mut self, scenario: &Scenario, runs: u64, failed: u64) {
+    pub fn add(&mut self, case: &Case, runs: u64, failed: u64) {
+        let scenario = &case.scenario;
         let part = self.year.and_then(|it| part_in_year(scenario, it)).unwrap_or(scenario.part);
         let part = if is_numbered(part) { part.to_uppercase() } else { part.to_string() };
-        let title = about_part(scenario.part).unwrap_or_default();
+        let title = about_part(default_part(case)).unwrap_or_default();
         let title = title.split_once(':').map_or(title, |(short, _)| short);
         let known = self.rows.iter().position(|row| row.part == part && row.title == title);
         let at = known.unwrap_or(self.rows.len());
@@ -102,7 +102,7 @@ mod tests {
     fn failures_are_marked_and_large_numbers_fit() {
         let mut table = PartTable::new(None);
         for case in Catalogue::reference().cases() {
-            table.add(&case.scenario, 100_000, if case.scenario.part == "2a" { 500 } else { 0 });
+            table.add(case, 100_000, if case.scenario.part == "2a" { 500 } else { 0 });
         }
         let text = table.to_string();
         assert!(text.lines().all(|line| line.len() == COLUMNS), "{text}");

@@ -18,7 +18,7 @@ use super::arguments::{Numbering, RunMode, no_match};
 use super::text::{count, parse_node, parse_seconds, thousands};
 use super::toolkit::{Console, FAILED, Stop, WELL, bad, cannot_write};
 use super::watchdog::{STEP_TIMEOUT, TimedRun};
-use super::{explain, play};
+use super::{explain, foreign, play};
 use clap::{Args, value_parser};
 use harness::run::{Options, Report};
 use harness::viewer;
@@ -209,6 +209,7 @@ fn target(catalogue: &Catalogue, arguments: &Arguments) -> Result<(TimedRun, Str
     let Some(seed) = arguments.seed else {
         return Err(bad(format!("add --seed N to say which run of {} to replay", case.name())));
     };
+    foreign::compile(catalogue, &[case])?;
     Ok((TimedRun::of(case, seed), catalogue.replay_command(case.name(), seed)))
 }
 

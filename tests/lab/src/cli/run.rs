@@ -9,7 +9,7 @@ use super::results::ResultsFile;
 use super::text::{count, seeds, stretch, thousands};
 use super::toolkit::{Console, FAILED, Jobs, Stop, WELL};
 use super::verdicts::VerdictTable;
-use super::{DEFAULT_SEEDS, admission, explain, limits};
+use super::{DEFAULT_SEEDS, admission, explain, foreign, limits};
 use clap::Args;
 use harness::run::Report;
 use scenarios::catalogue::{Case, Catalogue};
@@ -63,17 +63,17 @@ pub fn run(
 ) -> Result<u8, Stop> {
     let catalogue = &arguments.numbering.apply(arguments.mode.apply(catalogue))?;
     let cases = &choose(catalogue, &arguments.patterns, console)?.cases;
+    foreign::compile(catalogue, cases)?;
     let range = arguments.seeds.range(DEFAULT_SEEDS);
     let mut json = arguments.json.as_deref().map(ResultsFile::create).transpose()?;
     let plan = Plan { cases, seeds: range, jobs: arguments.jobs.count(), order: Order::Ascending };
     let name_width = cases.iter().map(|case| case.name().len()).max().unwrap_or_default();
-
     print_head(&plan, name_width, console)?;
 
     let start = Stopwatch::now();
     let (mut total, mut failures, mut scenarios) = (Sum::default(), Vec::new(), 0);
     let is_of_outsider = has_outside_raft(catalogue) && !arguments.mode.graded;
-    let is_of_student = !catalogue.is_reference() && !is_textbook(catalogue) && !is_of_outsider;
+    let is_of_student = is_for_grader(catalogue) && !is_of_outsider;
     let mut grade = Grade::new(arguments.mode.graded && is_of_student);
     let mut parts = PartTable::new(arguments.numbering.year);
     let (mut verdicts, mut replay, mut skips) = (VerdictTable::default(), None, String::new());
@@ -88,7 +88,7 @@ pub fn run(
             sum.add(run);
             total.add(run);
         }
-        parts.add(&case.scenario, sum.runs, sum.failed);
+        parts.add(case, sum.runs, sum.failed);
         if let Some(run) = runs.iter().find(|run| run.outcome.is_err()) {
             replay.get_or_insert_with(|| catalogue.replay_command(case.name(), run.seed));
             // The description of the failure repeats this run.
@@ -135,6 +135,10 @@ pub fn run(
         print_hint(catalogue, arguments, console)?;
     }
     Ok(if is_well { WELL } else { FAILED })
+}
+
+fn is_for_grader(catalogue: &Catalogue) -> bool {
+    !catalogue.is_reference() && !is_textbook(catalogue) && !foreign::is_foreign(catalogue)
 }
 
 /// Checks the grader's rules on the sources, and prints the points.

@@ -215,7 +215,7 @@ mod moves {
 
 #[cfg(feature = "textbook")]
 pub mod textbook {
-    use crate::catalogue::Catalogue;
+    use crate::catalogue::{Catalogue, Origin};
     use harness::{kv_cluster::KvImpl, raft_cluster::RaftImpl, shard_cluster::ShardImpl};
 
     /// Returns the scenarios of labs 2 to 4, to test the solutions in the labs' crates. The caller
@@ -225,7 +225,21 @@ pub mod textbook {
             .and(Catalogue::kv(kv))
             .and(Catalogue::master(ShardImpl::reference_master()))
             .and(Catalogue::store(ShardImpl::reference()));
-        Catalogue { is_textbook: true, ..labs }
+        Catalogue { origin: Origin::Textbook, ..labs }
+    }
+}
+
+#[cfg(all(feature = "lab2", feature = "lab3", feature = "lab4b"))]
+pub mod foreign {
+    use crate::catalogue::Catalogue;
+    use harness::{kv_cluster::KvImpl, raft_cluster::RaftImpl, shard_cluster::ShardImpl};
+
+    /// Returns the scenarios of labs 2 to 4, to test these solutions.
+    pub fn labs_2_to_4(raft: RaftImpl, kv: KvImpl, store: ShardImpl) -> Catalogue {
+        Catalogue::raft(raft)
+            .and(Catalogue::kv(kv))
+            .and(Catalogue::master(store))
+            .and(Catalogue::store(store))
     }
 }
 

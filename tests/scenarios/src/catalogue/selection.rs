@@ -93,7 +93,9 @@ impl Catalogue {
             return (by_go_name, true);
         }
         let is_called = |name: &&str| name.eq_ignore_ascii_case(pattern);
-        (all(&|scenario| crate_names(scenario.part).iter().any(is_called)), false)
+        let is_of_crate =
+            |at: &usize| crate_names(self.cases[*at].default_part).iter().any(is_called);
+        ((0..self.cases.len()).filter(is_of_crate).collect(), false)
     }
 
     fn unknown(&self, pattern: &str) -> Unknown {
@@ -104,7 +106,7 @@ impl Catalogue {
             candidates.retain(|it| !is_course_number(it));
             candidates.extend(self.cases.iter().filter_map(|it| part_in_year(&it.scenario, year)));
         }
-        candidates.extend(self.parts().into_iter().flat_map(crate_names));
+        candidates.extend(self.cases.iter().flat_map(|case| crate_names(case.default_part)));
         candidates.extend(self.cases.iter().map(Case::name));
         if wanted.starts_with("test") {
             candidates.extend(self.cases.iter().flat_map(|case| case.scenario.go));

@@ -1,6 +1,6 @@
 //! The course's numbering in each year. `docs/labs/SUMMARY.md` has the same as a table.
 
-use super::Catalogue;
+use super::{Catalogue, Origin};
 use crate::suites::Scenario;
 use std::collections::BTreeSet;
 
@@ -40,7 +40,7 @@ pub(super) fn is_course_number(word: &str) -> bool {
 }
 
 /// Returns whether `name`, one of the scenario's Go tests, stands for the scenario in this year.
-pub(super) fn is_go_name_in_year(scenario: &Scenario, name: &str, year: u16) -> bool {
+pub fn is_go_name_in_year(scenario: &Scenario, name: &str, year: u16) -> bool {
     let Some(part) = part_in_year(scenario, year) else { return false };
     // Since 2018, only the shard master's test has had this name.
     if name == "TestBasic" && scenario.part == "3a" {
@@ -54,6 +54,10 @@ pub(super) fn is_go_name_in_year(scenario: &Scenario, name: &str, year: u16) -> 
 
 /// Explains a pattern that matches nothing, if it would match in the numbering of another year.
 pub fn explain_other_year(catalogue: &Catalogue, pattern: &str) -> Option<String> {
+    if let Origin::Foreign(_) = catalogue.origin {
+        // Its scenarios have the names of their year.
+        return None;
+    }
     let exists_in = |year| with_year(catalogue.clone(), year).resolve(&[pattern]).is_ok();
     let years = RENUMBERINGS.into_iter().filter(|year| exists_in(Some(*year)));
     let options: Vec<String> = years.map(|year| format!("--year {year}")).collect();

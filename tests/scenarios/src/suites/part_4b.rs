@@ -300,7 +300,7 @@ async fn challenge1_delete_4b(lab: ShardLab) -> Outcome {
         lab.sleep_ms(1_000).await;
         check_three().await?;
     }
-    let (bytes, most) = (lab.bytes_kept(), most_bytes(KEYS, LENGTH));
+    let (bytes, most) = (lab.bytes_kept(), most_bytes(&lab, KEYS, LENGTH));
     ensure!(
         bytes <= most,
         Rule::DeletesMovedShards,
@@ -313,8 +313,9 @@ async fn challenge1_delete_4b(lab: ShardLab) -> Outcome {
 /// of the keys, they may also store the value in a saved reply. Each of the three copies of the
 /// store may take 2,000 bytes more: the Go suite allows 6,000, but its codec needs three times as
 /// many bytes as ours.
-fn most_bytes(keys: usize, length: usize) -> usize {
-    3 * ((keys - 3) * length + 2 * 3 * length + 2_000)
+fn most_bytes(lab: &ShardLab, keys: usize, length: usize) -> usize {
+    let rest = if lab.is_opaque() { 6_000 } else { 2_000 };
+    3 * ((keys - 3) * length + 2 * 3 * length + rest)
 }
 
 /// Checks that these keys can be read and written.

@@ -214,6 +214,10 @@ impl ControlledCluster {
     /// Fails if a server has committed an entry after `index`. The error message gives the reason
     /// `why` the entry can't be committed.
     pub fn demand_commit_at_most(&self, index: u64, why: &str) -> Outcome {
+        if self.lab.is_opaque() {
+            // The script goes on, until servers apply different commands.
+            return Ok(());
+        }
         for server in 0..self.lab.servers() {
             if let Some(status) = self.lab.status(server) {
                 ensure!(

@@ -3,7 +3,7 @@
 
 use crate::suites::raft_snapshots::{check_installed, require_snapshots};
 use harness::internal::ManualCluster;
-use harness::property::NoProgress;
+use harness::property::{NoProgress, Skipped};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use raft::Term;
@@ -14,6 +14,15 @@ pub(super) fn elect(cluster: &mut ManualCluster, leader: usize, voters: &[usize]
     let property = cluster.lab().or_unreached(NoProgress::Election);
     ensure!(has_won, property, "n{leader} did not get the votes of {voters:?}");
     Ok(())
+}
+
+/// Returns whether a part of a script has reached its situation. The script can only guess the logs
+/// and timers of an opaque Raft, so it then goes on with its next part.
+fn has_reached(lab: &RaftLab, part: Outcome) -> Outcome<bool> {
+    match part {
+        Err(why) if lab.is_opaque() && why.property == Skipped::NotReached.name() => Ok(false),
+        other => other.map(|()| true),
+    }
 }
 
 /// Lets a leader commit new commands with one follower, which then learns that they are committed.
@@ -199,6 +208,29 @@ fn depose(cluster: &mut ManualCluster, deposed: Deposed, surplus: u64) -> Outcom
     commit(cluster, 1, 2, 2)
 }
 
+/// Deposes server 0, which then gets the entries or the snapshot of its successor, and may crash.
+fn succeed(
+    cluster: &mut ManualCluster,
+    deposed: Deposed,
+    surplus: u64,
+    gets_snapshot: bool,
+) -> Outcome {
+    let lab = cluster.lab().clone();
+    lead_all(cluster, 0, 1 + lab.below(3))?;
+    depose(cluster, deposed, surplus)?;
+    if gets_snapshot {
+        cluster.take_snapshot(1)?;
+    }
+    if lab.chance(1, 2) {
+        cluster.plan_crash(0, 1 + lab.below(3) as u32);
+    }
+    cluster.repeat_latest(1, 0)?;
+    cluster.exchange(1, 0, 3)?;
+    cluster.cancel_crash(0);
+    commit(cluster, 1, 0, 1)?;
+    cluster.restart(0)
+}
+
 /// Server 1 leads, and gets vote requests of server 0, whose log ends in a later term.
 fn ask_leader_for_votes(cluster: &mut ManualCluster, surplus: u64) -> Outcome {
     lead_all(cluster, 1, 1)?;
@@ -230,19 +262,8 @@ pub(super) async fn deposed_leader_2x(lab: RaftLab) -> Outcome {
         Deposed::CandidateInNewTerm,
     ] {
         for (surplus, gets_snapshot) in [(0, false), (5, false), (2, true), (5, true)] {
-            lead_all(cluster, 0, 1 + lab.below(3))?;
-            depose(cluster, deposed, surplus)?;
-            if gets_snapshot {
-                cluster.take_snapshot(1)?;
-            }
-            if lab.chance(1, 2) {
-                cluster.plan_crash(0, 1 + lab.below(3) as u32);
-            }
-            cluster.repeat_latest(1, 0)?;
-            cluster.exchange(1, 0, 3)?;
-            cluster.cancel_crash(0);
-            commit(cluster, 1, 0, 1)?;
-            cluster.restart(0)?;
+            let part = succeed(cluster, deposed, surplus, gets_snapshot);
+            lab.note_reached(has_reached(&lab, part)?);
         }
     }
     ask_leader_for_votes(cluster, 1)?;
@@ -283,10 +304,14 @@ pub(super) async fn single_server_2x(lab: RaftLab) -> Outcome {
 }
 
 pub(super) async fn any_order_2x(lab: RaftLab) -> Outcome {
+    const TERMS: u32 = 120;
     let mut adversary = Adversary { cluster: ManualCluster::new(&lab), lab };
-    for _ in 0..120 {
-        adversary.run_term()?;
+    let mut reached = 0;
+    for _ in 0..TERMS {
+        let term = adversary.run_term();
+        reached += u32::from(has_reached(&adversary.lab, term)?);
     }
+    adversary.lab.note_reached(reached >= TERMS / 4);
     adversary.cluster.release_and_agree().await
 }
 
