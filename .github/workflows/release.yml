@@ -34,8 +34,10 @@ jobs:
         run: |
           docker run --rm --volume "$PWD:/source" --workdir /source rust:1-bookworm bash -ec '
             git config --global --add safe.directory /source
-            cargo build --profile dist --locked --package kvraft-server --package lab
+            cargo build --profile dist --locked --package kvraft-server --package lab --package golab
             target/dist/lab run 2a
+            target/dist/golab --version
+            kvraft/server/deploy/notices golab >target/dist/NOTICES
             kvraft/server/debian/build target/dist
             kvraft/server/deploy/image/pack target/dist/kvraft program'
       - name: Build the image
@@ -51,6 +53,8 @@ jobs:
           dpkg-deb --extract files/*.deb unpacked
           tar --create --gzip --file "files/kvraft-$version-linux-$ARCHITECTURE.tar.gz" LICENSE-APACHE \
             --directory unpacked/usr/bin kvraft lab --directory ../share/doc/kvraft copyright
+          tar --create --gzip --file "files/golab-$version-linux-$ARCHITECTURE.tar.gz" LICENSE-APACHE \
+            --directory target/dist golab NOTICES
           docker save "kvraft:$version" | gzip >"files/kvraft-$version-image-$ARCHITECTURE.tar.gz"
       - uses: actions/upload-artifact@v6
         with:

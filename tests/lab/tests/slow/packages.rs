@@ -38,6 +38,7 @@ const BUILDS_ON: &[(&str, &[&str])] = &[
     ("textbook", &["lab"]),
     ("sharded", &["lab"]),
     ("designs", &["lab"]),
+    ("golab", &["lab"]),
     // Tools.
     ("support", &["labgob"]),
     ("manual", &[]),

@@ -1,0 +1,248 @@
+// Added to Go's runtime: a scheduler whose choices all come from a seed.
+//
+// The process has one processor, and nothing preempts a goroutine. So the running goroutine changes
+// only when it blocks, or at a point: a lock or a channel operation in the solution's code.
+
+package runtime
+
+import "unsafe"
+
+const (
+	// A parked goroutine sleeps for up to this many nanoseconds.
+	golabLongestPark = 25e6
+	// A stall is a park that is long enough for an election. Only one goroutine stalls at a time.
+	golabLongestStall = 1000e6
+	// A step with this many points has a busy loop, which then sleeps so that time can pass.
+	golabPointsPerStep = 2000
+	// The same for the step after such a step.
+	golabPointsWhileBusy = 40
+	golabBusySleep       = 2e6
+)
+
+var golab struct {
+	isOn        bool
+	seed, steps uint64
+	random      uint64
+	// The runnable goroutines, except for those of the runtime.
+	ready  gQueue
+	nready uint64
+	// The goroutine that waits in GolabSettle.
+	driver guintptr
+	// One point in this many parks its goroutine. None does if it is 0.
+	parkOneIn uint64
+	mayStall  bool
+	// The time at which the latest stall ends.
+	stallEnd int64
+	// The number of mutexes that are locked.
+	locked int
+	// While this is set, points neither park nor yield.
+	isCalm         bool
+	points, budget int
+	// The folder of Go's own sources.
+	goSources string
+	places    [1024]golabPlace
+}
+
+// golabPlace is a lock or a channel operation in the code.
+type golabPlace struct {
+	pc         uintptr
+	isSolution bool
+	visits     uint64
+}
+
+// This runs before the solution's packages start, which may seed their generators with the time.
+func init() {
+	golab.seed = golabNumber("GOLAB_SEED")
+	golab.random = golab.seed
+	golab.parkOneIn = golabNumber("GOLAB_PARK_ONE_IN")
+	golab.mayStall = golabNumber("GOLAB_MAY_STALL") == 1
+	golab.budget = golabPointsPerStep
+	faketime = int64(golabNumber("GOLAB_TIME"))
+	_, file, _, _ := Caller(0)
+	golab.goSources = file[:len(file)-len("runtime/golab.go")]
+	// Most goroutines encode a message, for which a smaller stack would have to grow.
+	startingStackSize = 16 << 10
+	golab.isOn = true
+}
+
+func golabNumber(variable string) (number uint64) {
+	for _, digit := range gogetenv(variable) {
+		number = 10*number + uint64(digit-'0')
+	}
+	return number
+}
+
+// golabRandom is SplitMix64.
+//
+//go:nosplit
+func golabRandom() uint64 {
+	golab.random += 0x9e3779b97f4a7c15
+	z := golab.random
+	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
+	z = (z ^ z>>27) * 0x94d049bb133111eb
+	return z ^ z>>31
+}
+
+// golabEnqueue takes a runnable goroutine, unless it belongs to the runtime.
+func golabEnqueue(gp *g) bool {
+	if !golab.isOn || isSystemGoroutine(gp, false) {
+		return false
+	}
+	golab.ready.pushBack(gp)
+	golab.nready++
+	return true
+}
+
+// golabNext returns a random runnable goroutine, or else the driver.
+func golabNext() *g {
+	if golab.nready > 0 {
+		for skip := golabRandom() % min(golab.nready, 32); skip > 0; skip-- {
+			golab.ready.pushBack(golab.ready.pop())
+		}
+		golab.nready--
+		return golab.ready.pop()
+	}
+	driver := golab.driver.ptr()
+	if driver != nil {
+		golab.driver = 0
+		casgstatus(driver, _Gwaiting, _Grunnable)
+	}
+	return driver
+}
+
+func golabHasPrefix(text, prefix string) bool {
+	return len(text) >= len(prefix) && text[:len(prefix)] == prefix
+}
+
+// golabPlaceOf returns nil unless a call comes from the solution. What Go's library does can depend
+// on the garbage collector, so it must not draw random numbers.
+func golabPlaceOf(pc uintptr) *golabPlace {
+	if !golab.isOn {
+		return nil
+	}
+	at := pc % uintptr(len(golab.places))
+	for tries := 0; golab.places[at].pc != pc && golab.places[at].pc != 0 && tries < 64; tries++ {
+		at = (at + 1) % uintptr(len(golab.places))
+	}
+	place := &golab.places[at]
+	if place.pc != pc {
+		file, _ := funcline(findfunc(pc), pc-1)
+		*place = golabPlace{pc: pc, isSolution: !golabHasPrefix(file, golab.goSources)}
+		for at := range len(file) {
+			if golabHasPrefix(file[at:], "/labgob/") || golabHasPrefix(file[at:], "/golab_driver/") {
+				place.isSolution = false
+			}
+		}
+	}
+	if !place.isSolution {
+		return nil
+	}
+	return place
+}
+
+// GolabPoint is called before each lock and channel operation, with the place of that operation.
+func GolabPoint(pc uintptr) {
+	place := golabPlaceOf(pc)
+	if place == nil {
+		return
+	}
+	place.visits++
+	// With a lock, a stall would stop the whole server. Rare places, such as that of winning an
+	// election, get about as many stalls as those that run all the time.
+	canStall := golab.mayStall && !golab.isCalm && golab.locked <= 0 && faketime > golab.stallEnd
+	if canStall && golabRandom()%min(1+place.visits, 200) == 0 {
+		duration := int64(1 + golabRandom()%golabLongestStall)
+		golab.stallEnd = faketime + duration
+		timeSleep(duration)
+		return
+	}
+	GolabInterrupt()
+}
+
+// GolabCountLocks is called with 1 after each Lock, and with -1 for each Unlock.
+func GolabCountLocks(change int) {
+	golab.locked += change
+}
+
+// GolabIsStalled reports whether a goroutine is in a stall.
+func GolabIsStalled() bool {
+	return faketime < golab.stallEnd
+}
+
+// GolabInterrupt may let other goroutines run first, or park this one while other events arrive.
+func GolabInterrupt() {
+	golab.points++
+	switch {
+	case golab.isCalm && golab.points <= golab.budget+golabPointsPerStep:
+	case golab.points > golab.budget:
+		timeSleep(golabBusySleep)
+	case golab.parkOneIn > 0 && golabRandom()%golab.parkOneIn == 0:
+		longest := uint64(golabLongestPark) >> (golabRandom() % 4)
+		timeSleep(int64(1 + golabRandom()%longest))
+	case golab.nready > 0 && golabRandom()%2 == 0:
+		goyield()
+	}
+}
+
+// golabGosched handles the solution's calls of Gosched, which are mostly in busy loops.
+//
+//go:yeswritebarrierrec
+func golabGosched(pc uintptr) bool {
+	if golabPlaceOf(pc) == nil {
+		return false
+	}
+	timeSleep(golabBusySleep)
+	return true
+}
+
+// GolabReadClock is called before each reading of the clock, which takes this many nanoseconds.
+// Those of Go's library take no time, so that a new log.Printf doesn't change a run.
+func GolabReadClock(pc uintptr, duration int64) {
+	if golabPlaceOf(pc) == nil {
+		return
+	}
+	faketime += duration
+	golab.points++
+	// A busy loop should rather sleep at its next point, where it may hold no lock.
+	if golab.points > 2*golab.budget+golabPointsPerStep {
+		timeSleep(golabBusySleep)
+	}
+}
+
+// golabWrite sends all that the solution prints to the standard error, without the header that the
+// simulated clock would add. The standard output belongs to the protocol.
+func golabWrite(p unsafe.Pointer, n int32) int32 {
+	return write1(2, p, n)
+}
+
+// GolabBegin begins a step at this time. Its random numbers don't depend on earlier steps.
+func GolabBegin(now int64) {
+	faketime = max(faketime, now)
+	golab.steps++
+	golab.random = golab.seed + golab.steps<<32
+	wasBusy := golab.points > golab.budget
+	golab.points, golab.budget = 0, golabPointsPerStep
+	if wasBusy {
+		golab.budget = golabPointsWhileBusy
+	}
+}
+
+// GolabSettle returns when all other goroutines are blocked. If isCalm, none is interrupted.
+func GolabSettle(isCalm bool) {
+	golab.isCalm = isCalm
+	golab.driver.set(getg())
+	gopark(nil, nil, waitReasonZero, traceBlockGeneric, 1)
+}
+
+// GolabNextTimer returns the time of the next timer, if there is one.
+func GolabNextTimer() (when int64, exists bool) {
+	when = timeSleepUntil()
+	return when, when < maxWhen
+}
+
+// GolabCollect collects garbage if the heap has doubled. Call it only between steps.
+func GolabCollect() {
+	if gcController.heapLive.Load() > 2*gcController.heapMarked+4<<20 {
+		GC()
+	}
+}

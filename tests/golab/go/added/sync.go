@@ -1,0 +1,29 @@
+// Added to Go's package sync: each lock is a point at which the schedule can change.
+
+package sync
+
+import (
+	"internal/runtime/sys"
+	"runtime"
+)
+
+func (m *Mutex) Lock() {
+	runtime.GolabPoint(sys.GetCallerPC())
+	m.golabLock()
+	runtime.GolabCountLocks(1)
+}
+
+func (m *Mutex) Unlock() {
+	runtime.GolabCountLocks(-1)
+	m.golabUnlock()
+}
+
+func (rw *RWMutex) Lock() {
+	runtime.GolabPoint(sys.GetCallerPC())
+	rw.golabLock()
+}
+
+func (rw *RWMutex) RLock() {
+	runtime.GolabPoint(sys.GetCallerPC())
+	rw.golabRLock()
+}

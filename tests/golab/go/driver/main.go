@@ -1,0 +1,109 @@
+//go:build go1.24
+
+// This program runs one life of one node of a Go solution, in lock step with the simulator. It
+// speaks the protocol of docs/learn/LANGUAGES.md, with more roles and events for the services.
+//
+// One goroutine runs at a time, and nothing here is interrupted, so the variables need no locks.
+package main
+
+import (
+	"runtime"
+	"syscall"
+	"time"
+
+	"6.5840/labrpc"
+)
+
+const memoryLimit = 4 << 30
+
+// roles has the function that starts each kind of node. The files of the labs fill it.
+var roles = map[string]func(*boot){}
+
+// events has the handler of each event. A handler must not wait for the solution.
+var events = map[string]func(*record){}
+
+// beforeEvent is called with the name of each event.
+var beforeEvent = func(string) {}
+
+// boot has the fields of the event that starts a node.
+type boot struct {
+	// The node's place among its peers.
+	me    int
+	peers []*labrpc.ClientEnd
+	// The entries between two snapshots of a Raft, or the maxraftstate of a service.
+	limit           int
+	state, snapshot []byte
+	// The fields that only some roles have.
+	rest *record
+}
+
+func onBoot(event *record) {
+	role := event.text()
+	_ = event.text() // The runtime has the seed already.
+	start := &boot{me: event.number(), peers: ends(event.numbers()), limit: event.number()}
+	start.state, start.snapshot, start.rest = event.bytes(), event.bytes(), event
+	go roles[role](start)
+}
+
+// waitUntil waits for the end of a start, during which the solution can be parked.
+func waitUntil(hasStarted func() bool) {
+	for !hasStarted() {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func onStacks(*record) {
+	buffer := make([]byte, 8<<20)
+	answer("stacks", buffer[:runtime.Stack(buffer, true)])
+}
+
+// getState is the GetState of the node's Raft, if it has one.
+var getState func() (int, bool)
+
+// status is the latest result of getState.
+var status struct {
+	term              int
+	isLeader, isAsked bool
+}
+
+// answerStatus reports the term and the role. GetState can block while a goroutine with the lock is
+// parked. Then the status stays as it was.
+func answerStatus() {
+	if getState == nil {
+		return
+	}
+	if !status.isAsked {
+		status.isAsked = true
+		go func() {
+			status.term, status.isLeader = getState()
+			status.isAsked = false
+		}()
+		runtime.GolabSettle(true)
+	}
+	answer("status", status.term, status.isLeader)
+}
+
+func main() {
+	// The garbage collector doesn't run during a step, so an endless loop could take all memory.
+	_ = syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryLimit, Max: memoryLimit})
+	events["boot"], events["stacks"], events["wake"] = onBoot, onStacks, func(*record) {}
+	answer("protocol", 1)
+	for {
+		event := readRecord()
+		name := event.text()
+		runtime.GolabBegin(int64(event.number()))
+		beforeEvent(name)
+		events[name](event)
+		runtime.GolabSettle(false)
+		answerStatus()
+		answerSaves()
+		if when, exists := runtime.GolabNextTimer(); exists {
+			// A timer is never exact, and a solution may count on that: time.Since(start) > timeout.
+			answer("done", int(when)+int(time.Microsecond))
+		} else {
+			answer("done")
+		}
+		flush()
+		runtime.GolabCollect()
+	}
+}

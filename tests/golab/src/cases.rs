@@ -1,0 +1,237 @@
+//! Chooses the scenarios that are fair to the course's rules, and names them as the year does.
+
+use crate::course::Lab;
+use crate::raft_server::Server;
+use crate::run::{Trial, foreign};
+use crate::services::GoLab;
+use crate::solution::{Schedule, Solution, Source};
+use harness::node::{Cx, Node};
+use harness::property::{FailureKind, NoProgress, Skipped};
+use harness::raft_cluster::Setup;
+use harness::run::{Options, Report};
+use harness::scenario::Scenario;
+use harness::{ENDLESS, Failure};
+use labrpc::{Event, NodeId, Record};
+use raft::Freedom;
+use scenarios::catalogue::Case;
+use scenarios::internal::{is_go_name_in_year, labs_2_to_4, part_in_year};
+use std::cell::{Cell, RefCell};
+use std::mem;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The scenarios that need what the course doesn't ask for.
+const UNFAIR: [&str; 15] = [
+    // A cluster of one server.
+    "single_server_2x",
+    // Our chapter's timeouts, and its rules for timers and for traffic.
+    "slow_network_2x",
+    "vote_resets_timer_2x",
+    "outdated_candidate_2x",
+    "deaf_leader_2x",
+    "repeated_vote_2x",
+    "open_load_2x",
+    "back_up_2x",
+    // Additions for real networks and disks.
+    "unsynced_2x",
+    "flapping_link_2x",
+    "unanswered_leader_2x",
+    "one_way_links_2x",
+    "mended_link_2x",
+    "pipelined_2x",
+    // A field of our configurations.
+    "holders_4ax",
+];
+
+/// The scenarios in which no goroutine is parked.
+const UNPARKED: [&str; 10] = [
+    // They measure time, or count messages.
+    "count_2b",
+    "rpc_bytes_2b",
+    "speed_3a",
+    "speed_3b",
+    // They stop all clocks, so a parked goroutine would miss its cue.
+    "figure_8_2x",
+    "figure_8_committed_2x",
+    "double_vote_2x",
+    "stale_votes_2x",
+    "stale_snapshot_2x",
+    "deposed_leader_2x",
+];
+
+/// The scenarios in which a goroutine may [stall](Schedule::may_stall). Their faults are random, and
+/// they demand little progress meanwhile.
+const STALLED: [&str; 7] = [
+    "crash_points_2x",
+    "late_messages_2x",
+    "restless_links_2x",
+    "any_order_2x",
+    "server_crashes_3x",
+    "restless_3x",
+    "server_crashes_4x",
+];
+
+/// One lock or channel operation in this many parks its goroutine. The seed chooses the number.
+const PARK_ONE_IN: [u32; 4] = [30, 100, 10, 0];
+
+/// Returns the time after which every call fails. The extra parts hold messages back, and expect
+/// that clerks try other servers meanwhile. The course's clerks need no timeouts for that.
+fn call_timeout(part: &str) -> Option<Duration> {
+    match part {
+        // The course delays Raft's replies by up to 2.2 s.
+        "2x" => Some(Duration::from_secs(3)),
+        "3x" | "4ax" | "4x" => Some(Duration::from_secs(1)),
+        _ => None,
+    }
+}
+
+fn boot_raft(cx: &mut Cx<'_>, peers: &[NodeId], setup: &Setup) -> Node {
+    Node::raft(cx, |cx| Server::boot(cx, peers, setup))
+}
+
+/// Returns the cases of a solution, each with its part in the default numbering. Also returns why
+/// others are left out.
+pub fn cases(solution: &'static Solution) -> (Vec<(Case, &'static str)>, Vec<String>) {
+    let (year, no_snapshots) = match &solution.source {
+        Source::Go(course) => (course.year, course.obstacle_to_snapshots()),
+        Source::Command(_) => (2023, None),
+    };
+    let (kv, store) = (foreign().kv::<GoLab>(), foreign().store::<GoLab>());
+    let labs = |freedoms| labs_2_to_4(foreign().raft(boot_raft, freedoms), kv, store);
+    // The course's own tests have limits on traffic and sizes. The others ask only for safety and
+    // progress.
+    let base = labs(|| None);
+    let extra =
+        labs(if no_snapshots.is_some() { || Some(&[Freedom::NoSnapshots]) } else { || Some(&[]) });
+    let (mut cases, mut obstacles) = (Vec::new(), Vec::new());
+    for lab in Lab::ALL {
+        let obstacle = match &solution.source {
+            Source::Go(course) => course.obstacle(lab),
+            Source::Command(_) if lab == Lab::Raft => None,
+            Source::Command(_) => break,
+        };
+        if let Some(obstacle) = obstacle {
+            obstacles.push(obstacle);
+            // A student can do the shard controller without the key/value service.
+            if lab == Lab::Kv && year < 2025 {
+                continue;
+            }
+            break;
+        }
+        for (base, extra) in base.cases().iter().zip(extra.cases()) {
+            let Scenario { name, part, .. } = base.scenario;
+            let lacks_snapshots =
+                no_snapshots.is_some() && (part == "2d" || name == "stale_snapshot_2x");
+            if Lab::of_part(part) == lab && !UNFAIR.contains(&name) && !lacks_snapshots {
+                let case = if part == "2x" { extra } else { base };
+                cases.push((wrap(case.clone(), solution, year), part));
+            }
+        }
+        if lab == Lab::Raft {
+            obstacles.extend(no_snapshots.map(str::to_string));
+        }
+    }
+    (cases, obstacles)
+}
+
+/// Returns a scenario with the part and the Go tests of a year.
+fn renamed(scenario: Scenario, year: u16) -> Scenario {
+    let later = match scenario.part {
+        "2x" => "3x",
+        "3x" => "4x",
+        "4ax" => "5ax",
+        _ => "5x",
+    };
+    let extra = if year < 2024 { scenario.part } else { later };
+    let part = part_in_year(&scenario, year).unwrap_or(extra);
+    let stem = scenario.name.strip_suffix(scenario.part).unwrap_or(scenario.name);
+    let mut go = scenario.go.to_vec();
+    go.retain(|name| is_go_name_in_year(&scenario, name, year));
+    Scenario { name: format!("{stem}{part}").leak(), part, go: go.leak(), ..scenario }
+}
+
+fn wrap(case: Case, solution: &'static Solution, year: u16) -> Case {
+    let (scenario, config) = (renamed(case.scenario, year), case.config());
+    let run =
+        move |seed, options: &Options| Report { scenario, ..run(&case, solution, seed, options) };
+    Case::new(scenario, Arc::new(move |_| config.clone()), Arc::new(run))
+}
+
+/// Runs a case. In the extra parts, a run without parking is made once more, with
+/// [repeated requests](Trial::repeats_requests). A failure of that run is only a remark.
+fn run(case: &Case, solution: &'static Solution, seed: u64, options: &Options) -> Report {
+    let report = run_once(case, solution, seed, options, false);
+    // With parked goroutines, the second run might fail for a race instead.
+    let has_second_run =
+        case.scenario.part.ends_with('x') && schedule(case.name(), seed).park_one_in == 0;
+    if !has_second_run || report.outcome.is_err() {
+        return report;
+    }
+    let mut second = run_once(case, solution, seed, options, true);
+    second.cpu += report.cpu;
+    let Err(failure) = mem::replace(&mut second.outcome, Ok(())) else {
+        // Some scripts reach their situation only with repeated requests.
+        return if report.skipped().is_some() {
+            second
+        } else {
+            Report { cpu: second.cpu, ..report }
+        };
+    };
+    if let Some(last) = second.trace.last() {
+        let event = Event::Note { what: "would fail".into(), detail: failure.to_string() };
+        second.trace.push(Record { event, node: None, ..*last });
+    }
+    second.events = [(Skipped::Repeats.name(), 1)].into();
+    second
+}
+
+fn schedule(scenario: &str, seed: u64) -> Schedule {
+    let of_seed = PARK_ONE_IN[seed as usize % PARK_ONE_IN.len()];
+    let park_one_in = if UNPARKED.contains(&scenario) { 0 } else { of_seed };
+    Schedule { park_one_in, may_stall: park_one_in > 0 && STALLED.contains(&scenario) }
+}
+
+fn run_once(
+    case: &Case,
+    solution: &'static Solution,
+    seed: u64,
+    options: &Options,
+    repeats_requests: bool,
+) -> Report {
+    let Scenario { name, part, .. } = case.scenario;
+    let lab = Lab::of_part(part);
+    let scratch = tempfile::tempdir_in(&solution.scratch).map_err(|it| it.to_string());
+    let (program, scratch) = match (solution.program(lab), scratch) {
+        (Ok(program), Ok(scratch)) => (program, scratch),
+        (Err(why), _) | (_, Err(why)) => {
+            let outcome = Err(Failure::new(NoProgress::Script, why));
+            return Report { outcome, ..Report::empty(case.scenario, seed) };
+        }
+    };
+    let trial = Rc::new(Trial {
+        program,
+        scratch,
+        schedule: schedule(name, seed),
+        dead_link_delay: Duration::from_millis(if lab == Lab::Raft { 7_000 } else { 100 }),
+        repeats_requests,
+        call_timeout: call_timeout(part),
+        cpu: Cell::default(),
+        waiting: RefCell::default(),
+    });
+    let mut report = trial.during(|| case.run(seed, options));
+    report.cpu += trial.cpu.get();
+    // A script that picks a service's leader counts on the timeouts of our Raft.
+    let has_lost_election = |it: &Failure| it.property == NoProgress::Election.name();
+    if lab != Lab::Raft && report.outcome.as_ref().is_err_and(has_lost_election) {
+        report.outcome = Ok(());
+        report.events.insert(Skipped::NotReached.name(), 1);
+    }
+    if let Err(failure) = &mut report.outcome
+        && failure.kind() == FailureKind::NoProgress
+        && failure.property != ENDLESS
+    {
+        failure.facts += &trial.waiting.take();
+    }
+    report
+}

@@ -1,0 +1,216 @@
+//! The process of one life of a node. It runs only between an event and its answers.
+
+use crate::record::Record;
+use crate::stacks;
+use harness::panics::PANIC;
+use harness::{ENDLESS, Failure, Outcome};
+use rustix::process::{Pid, Signal, kill_process};
+use std::fmt::Display;
+use std::fs::{self, File};
+use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::FileExt;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::{self, Command};
+use std::time::Duration;
+
+/// A step that takes this much CPU time counts as an endless loop.
+const STEP_CPU: Duration = Duration::from_secs(3);
+
+/// How often a step that hasn't ended is looked at.
+const PATIENCE: Duration = Duration::from_millis(250);
+
+/// After this many looks in a row at a process that uses no CPU time, it counts as blocked.
+const MAX_IDLE_LOOKS: u32 = 60;
+
+/// A step may have this many answers.
+const MAX_ANSWERS: usize = 1_000_000;
+
+/// How much of the output is read, for a step or for a failure.
+const MAX_PRINTED: u64 = 256 << 10;
+
+pub struct Child {
+    process: process::Child,
+    input: BufReader<Connection>,
+    /// The standard error. A pipe would block a step that prints much.
+    printed: File,
+    /// How many bytes of `printed` have been taken.
+    taken: u64,
+    buffer: Vec<u8>,
+    /// The folder of the solution's code.
+    sources: PathBuf,
+}
+
+/// Reads and writes for as long as the process works within its limit.
+struct Connection {
+    socket: UnixStream,
+    pid: u32,
+    /// The CPU time at the first look in this step, and at the latest one.
+    cpu: Option<(Duration, Duration)>,
+    idle_looks: u32,
+}
+
+impl Connection {
+    fn retry(
+        &mut self,
+        mut io: impl FnMut(&mut UnixStream) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        loop {
+            match io(&mut self.socket) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                result => return result,
+            }
+            let now = cpu_time(self.pid);
+            let (first, latest) = self.cpu.unwrap_or((now, now));
+            self.cpu = Some((first, now));
+            self.idle_looks = if now == latest { self.idle_looks + 1 } else { 0 };
+            if now.saturating_sub(first) > STEP_CPU || self.idle_looks > MAX_IDLE_LOOKS {
+                return Err(ErrorKind::TimedOut.into());
+            }
+        }
+    }
+}
+
+impl Read for Connection {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.retry(|socket| socket.read(buffer))
+    }
+}
+
+impl Write for Connection {
+    fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
+        self.retry(|socket| socket.write(buffer))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Returns the failure of a program that doesn't keep to the protocol. The facts lack their subject.
+pub fn broken_protocol(why: impl Display) -> Failure {
+    Failure::new("protocol", format!("breaks the protocol: {why}"))
+}
+
+/// Returns the CPU time of a process's threads. Only Linux tells it; elsewhere it is 0.
+fn cpu_time(pid: u32) -> Duration {
+    let mut nanos = 0;
+    for thread in fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten() {
+        let figures = fs::read_to_string(thread.path().join("schedstat")).unwrap_or_default();
+        nanos += figures.split(' ').next().and_then(|it| it.parse().ok()).unwrap_or(0);
+    }
+    Duration::from_nanos(nanos)
+}
+
+impl Child {
+    pub fn start(mut command: Command, sources: &Path) -> io::Result<Self> {
+        let (socket, theirs) = UnixStream::pair()?;
+        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_write_timeout(Some(PATIENCE))?;
+        let printed = tempfile::Builder::new().append(true).tempfile()?.into_file();
+        command.stdin(OwnedFd::from(theirs.try_clone()?)).stdout(OwnedFd::from(theirs));
+        let process = command.stderr(printed.try_clone()?).spawn()?;
+        let connection = Connection { socket, pid: process.id(), cpu: None, idle_looks: 0 };
+        let input = BufReader::with_capacity(16 << 10, connection);
+        Ok(Self { process, input, printed, taken: 0, buffer: Vec::new(), sources: sources.into() })
+    }
+
+    /// Sends an event, and returns the answers. The last one is `done`.
+    pub fn step(&mut self, time: u64, event: &Record) -> Outcome<Vec<Record>> {
+        self.exchange(time, event).map_err(|error| self.explain(&error))
+    }
+
+    fn exchange(&mut self, time: u64, event: &Record) -> io::Result<Vec<Record>> {
+        self.buffer.clear();
+        event.write(time, &mut self.buffer);
+        let connection = self.input.get_mut();
+        (connection.cpu, connection.idle_looks) = (None, 0);
+        connection.write_all(&self.buffer)?;
+        let mut answers: Vec<Record> = Vec::new();
+        while answers.last().is_none_or(|it| it.name != "done") {
+            if answers.len() == MAX_ANSWERS {
+                let why = format!("a step has more than {MAX_ANSWERS} answers");
+                return Err(io::Error::new(ErrorKind::InvalidData, why));
+            }
+            answers.push(Record::read(&mut self.input)?);
+        }
+        Ok(answers)
+    }
+
+    /// Ends the process, and says what it has done wrong. The facts lack their subject.
+    fn explain(&mut self, error: &io::Error) -> Failure {
+        if error.kind() == ErrorKind::InvalidData {
+            return broken_protocol(error);
+        }
+        let hangs = error.kind() == ErrorKind::TimedOut;
+        if hangs {
+            self.forget_printed();
+            // Go answers this signal with its stacks.
+            let _ = kill_process(Pid::from_child(&self.process), Signal::QUIT);
+        }
+        let status = self.wait_briefly();
+        let printed = self.read_printed(0);
+        if hangs && self.input.get_ref().idle_looks > MAX_IDLE_LOOKS {
+            let facts = "doesn't answer, and uses no CPU time: it waits for something outside the \
+                         simulator, or hasn't flushed its output";
+            Failure::new(ENDLESS, facts)
+        } else if hangs {
+            let facts = "has computed for seconds without blocking; a loop that waits needs a \
+                         time.Sleep, a lock or a channel";
+            Failure::new(ENDLESS, facts.to_string() + &stacks::running(&printed, &self.sources))
+        } else if let Some(panic) = stacks::panic(&printed, &self.sources) {
+            Failure::new(PANIC, format!("panics: {panic}"))
+        } else {
+            let lines: Vec<&str> = printed.lines().collect();
+            let last = lines[lines.len().saturating_sub(6)..].join("\n");
+            Failure::new(PANIC, format!("has ended ({status}). Its last output:\n{last:.2000}"))
+        }
+    }
+
+    /// Gives the process two seconds to end, and describes how it has ended.
+    fn wait_briefly(&mut self) -> String {
+        for _ in 0..200 {
+            if let Ok(Some(status)) = self.process.try_wait() {
+                return status.to_string();
+            }
+            #[allow(clippy::disallowed_methods, reason = "this waits for a real process")]
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        "it has closed its output".to_string()
+    }
+
+    /// Returns what the process has printed since the last call, or the end of that.
+    pub fn take_printed(&mut self) -> String {
+        let text = self.read_printed(self.taken);
+        self.taken = self.printed.metadata().map_or(0, |it| it.len());
+        text
+    }
+
+    fn read_printed(&self, from: u64) -> String {
+        let end = self.printed.metadata().map_or(0, |it| it.len());
+        let start = from.max(end.saturating_sub(MAX_PRINTED));
+        let mut bytes = vec![0; end.saturating_sub(start) as usize];
+        let _ = self.printed.read_exact_at(&mut bytes, start);
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    /// Frees the space of all that the process has printed.
+    pub fn forget_printed(&mut self) {
+        let _ = self.printed.set_len(0);
+        self.taken = 0;
+    }
+
+    pub fn cpu_time(&self) -> Duration {
+        // The figures of a process that has hung are gone by now.
+        let (_, last_seen) = self.input.get_ref().cpu.unwrap_or_default();
+        cpu_time(self.process.id()).max(last_seen)
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}

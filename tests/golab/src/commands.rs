@@ -1,0 +1,46 @@
+//! Knows the place of each command that a leader has accepted.
+//!
+//! A solution's log is opaque. But no two calls of `Start` get the same command, so a command in a
+//! server's saved state shows where its log ends.
+
+use crate::gob;
+use raft::LogId;
+use std::collections::BTreeMap;
+
+/// Separates a command from the number that makes it unique. No script has it in a command.
+const SEPARATOR: u8 = b'~';
+
+#[derive(Default)]
+pub struct Commands {
+    /// Each command that a leader has accepted, with its place.
+    accepted: BTreeMap<Vec<u8>, LogId>,
+}
+
+impl Commands {
+    /// Returns the command itself, unless a leader has already accepted it.
+    pub fn unique(&self, command: &[u8]) -> Vec<u8> {
+        if !self.accepted.contains_key(command) {
+            return command.to_vec();
+        }
+        [command, &[SEPARATOR], self.accepted.len().to_string().as_bytes()].concat()
+    }
+
+    /// Reverses [`unique`](Self::unique).
+    pub fn original(unique: &[u8]) -> &[u8] {
+        unique.split(|byte| *byte == SEPARATOR).next().unwrap_or_default()
+    }
+
+    pub fn accept(&mut self, unique: &[u8], id: LogId) {
+        self.accepted.insert(unique.to_vec(), id);
+    }
+
+    pub fn place(&self, unique: &[u8]) -> Option<LogId> {
+        self.accepted.get(unique).copied()
+    }
+
+    /// Returns the place of the last command in a saved state. Finds none if the solution has
+    /// compressed its log.
+    pub fn last_in(&self, state: &[u8]) -> Option<LogId> {
+        gob::commands_from_end(state).find_map(|command| self.place(&command))
+    }
+}

@@ -1,0 +1,185 @@
+//! Recognises a course repository: its year, its packages, and which labs are written.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// A part of the course with a program of its own, so that an error in one doesn't stop the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lab {
+    Raft,
+    Kv,
+    Controller,
+    Shards,
+}
+
+impl Lab {
+    pub const ALL: [Self; 4] = [Self::Raft, Self::Kv, Self::Controller, Self::Shards];
+
+    /// Returns the lab of a part in the default numbering.
+    pub fn of_part(part: &str) -> Self {
+        match part {
+            "3a" | "3b" | "3x" => Self::Kv,
+            "4a" | "4ax" => Self::Controller,
+            "4b" | "4x" => Self::Shards,
+            _ => Self::Raft,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct Course {
+    /// The folder with the packages, usually `src`.
+    pub sources: PathBuf,
+    /// The first year whose tests are those of this repository, as far as that matters.
+    pub year: u16,
+    /// What the import of a package has before its name, such as `6.5840/` or `../`.
+    pub import_prefix: String,
+}
+
+impl Course {
+    /// Looks for the packages in a folder, in its `src`, and in the folders above it.
+    pub fn find(folder: &Path) -> Result<Self, String> {
+        let has_raft = |it: &PathBuf| {
+            ["raft", "raft1"].iter().any(|raft| it.join(raft).join("raft.go").is_file())
+        };
+        let mut candidates = folder.ancestors().flat_map(|it| [it.to_path_buf(), it.join("src")]);
+        let Some(sources) = candidates.find(has_raft) else {
+            return Err(format!(
+                "{} has neither src/raft/raft.go nor src/raft1/raft.go; start golab in the folder \
+                 of your 6.824 or 6.5840 repository",
+                folder.display()
+            ));
+        };
+        let unknown = |what: &str| {
+            format!("{} {what}; golab knows the layouts of 2020 to 2026", sources.display())
+        };
+        for package in ["labrpc", "labgob"] {
+            if !sources.join(package).is_dir() {
+                return Err(unknown(&format!("has no package {package}")));
+            }
+        }
+        let year = year_of(&sources);
+        let raft = read_package(&sources.join(if year < 2025 { "raft" } else { "raft1" }));
+        let Some(import_prefix) = import_prefix(&raft) else {
+            return Err(unknown("has a Raft that doesn't import labrpc"));
+        };
+        Ok(Self { sources, year, import_prefix })
+    }
+
+    /// Returns the folder of a lab's package.
+    pub fn package(&self, lab: Lab) -> &'static str {
+        match lab {
+            Lab::Raft if self.year >= 2025 => "raft1",
+            Lab::Raft => "raft",
+            Lab::Kv => "kvraft",
+            Lab::Controller if self.sources.join("shardctrler").is_dir() => "shardctrler",
+            Lab::Controller if self.year == 2020 => "shardmaster",
+            Lab::Controller => "shardctrler",
+            Lab::Shards => "shardkv",
+        }
+    }
+
+    /// Returns the folder of the package with the `Persister`.
+    pub fn persister_package(&self) -> &'static str {
+        if self.year >= 2025 { "tester1" } else { "raft" }
+    }
+
+    /// Returns why a lab can't be tested, if it can't.
+    pub fn obstacle(&self, lab: Lab) -> Option<String> {
+        if self.year >= 2025 && lab != Lab::Raft {
+            return Some("of the labs since 2025, golab tests only Raft".to_string());
+        }
+        let package = self.package(lab);
+        let handler = match lab {
+            Lab::Raft => "RequestVote",
+            Lab::Kv | Lab::Shards => "Get",
+            Lab::Controller => "Join",
+        };
+        let source = read_package(&self.sources.join(package));
+        if source.is_empty() {
+            Some(format!("there is no package {package}"))
+        } else if method_bodies(&source, handler).any(str::is_empty) {
+            Some(format!("{package} isn't written yet: its handler {handler} is empty"))
+        } else {
+            None
+        }
+    }
+
+    /// Returns why Raft's snapshots can't be tested, if they can't.
+    pub fn obstacle_to_snapshots(&self) -> Option<&'static str> {
+        if self.year == 2020 {
+            return Some("the course of 2020 has no tests of Raft's snapshots");
+        }
+        let source = read_package(&self.sources.join(self.package(Lab::Raft)));
+        let is_written = method_bodies(&source, "Snapshot").any(|body| !body.is_empty());
+        (!is_written).then_some("Raft's snapshots aren't written yet: Snapshot is empty or missing")
+    }
+}
+
+fn year_of(sources: &Path) -> u16 {
+    let read = |file: &str| fs::read_to_string(sources.join(file)).unwrap_or_default();
+    let config = without_comments(&read("raft/config.go"));
+    let mut files = go_files(&sources.join("raft")).into_iter();
+    let is_lab_3 = files.any(|it| read(&it.to_string_lossy()).contains("TestInitialElection3A"));
+    if sources.join("raft1/raft.go").is_file() {
+        2025
+    } else if is_lab_3 {
+        2024
+    } else if config.contains(".CondInstallSnapshot(") {
+        if config.contains("ingestSnap") { 2022 } else { 2021 }
+    } else if config.contains("applierSnap") || config.is_empty() {
+        2023
+    } else {
+        2020
+    }
+}
+
+/// Returns the Go files in a folder, in alphabetical order.
+pub fn go_files(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    files.retain(|file| file.extension().is_some_and(|it| it == "go"));
+    files.sort();
+    files
+}
+
+/// Reads a file. Comments may be in any encoding.
+pub fn read_source(file: &Path) -> Result<String, String> {
+    let bytes = fs::read(file).map_err(|it| format!("cannot read {}: {it}", file.display()))?;
+    Ok(String::from_utf8_lossy(&bytes).replace("\r\n", "\n"))
+}
+
+/// Returns the code of a package, without its tests and its comments.
+fn read_package(folder: &Path) -> String {
+    let mut source = String::new();
+    for file in go_files(folder) {
+        if !file.to_string_lossy().ends_with("_test.go") {
+            source += &without_comments(&read_source(&file).unwrap_or_default());
+        }
+    }
+    source
+}
+
+fn without_comments(source: &str) -> String {
+    let mut code = String::new();
+    for line in source.lines() {
+        code += line.split("//").next().unwrap_or_default();
+        code.push('\n');
+    }
+    code
+}
+
+fn import_prefix(source: &str) -> Option<String> {
+    let (before, _) = source.split_once("labrpc\"")?;
+    Some(before.rsplit_once('"')?.1.to_string())
+}
+
+/// Returns the start of the body of each method with this name, up to its first closing brace.
+fn method_bodies<'a>(source: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
+    source.split("\nfunc (").skip(1).filter_map(move |method| {
+        let (_, signature) = method.split_once(')')?;
+        let (_, body) =
+            signature.trim_start().strip_prefix(name)?.strip_prefix('(')?.split_once('{')?;
+        Some(body.split_once('}')?.0.trim())
+    })
+}

@@ -1,0 +1,44 @@
+//! Runs a Go solution of the labs, unchanged, in the simulator. `docs/learn/GO.md` is its manual.
+//!
+//! Each life of each node is a process, in lock step with the simulator: it gets one event, runs
+//! until all its goroutines are blocked, and answers with what it has sent, saved and applied.
+//!
+//! | modules | their job |
+//! |---|---|
+//! | `program`, `cases` | the command line, and the scenarios that are fair to the course's rules |
+//! | `course`, `compile`, `edits`, `solution` | find the solution, and compile it with the files in `go` |
+//! | `raft_server`, `services`, `admin` | the roles of nodes, as the scenarios see them |
+//! | `remote`, `child`, `record`, `message`, `disk` | a node in another process, and the protocol |
+//! | `run`, `commands`, `configs`, `affinity` | what the nodes of a run share |
+//! | `gob`, `stacks` | read what Go writes, for the trace and for failures |
+
+#[cfg(not(unix))]
+compile_error!("Go's simulated clock doesn't work on Windows; install golab in WSL");
+
+mod admin;
+#[cfg(target_os = "linux")]
+mod affinity;
+mod cases;
+mod child;
+mod commands;
+mod compile;
+mod configs;
+mod course;
+mod disk;
+mod edits;
+mod gob;
+mod message;
+mod program;
+mod raft_server;
+mod record;
+mod remote;
+mod run;
+mod services;
+mod solution;
+mod stacks;
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    ExitCode::from(program::main())
+}

@@ -1,0 +1,11 @@
+// Package labgob stands in for the course's package of this name.
+package labgob
+
+import (
+	"encoding/gob"
+	"io"
+)
+
+func NewEncoder(w io.Writer) *gob.Encoder { return gob.NewEncoder(w) }
+func NewDecoder(r io.Reader) *gob.Decoder { return gob.NewDecoder(r) }
+func Register(value any)                  { gob.Register(value) }

@@ -1,0 +1,245 @@
+//! Runs the program on the Go solution in `tests/course`, whose mistakes the variable `MISTAKE`
+//! switches on, and on the Raft in Python.
+
+use std::env;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use support::or_skip;
+use tempfile::TempDir;
+
+fn package() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Returns the folder of the Go solution, or why it can't be compiled.
+fn course() -> Result<PathBuf, String> {
+    let go = Command::new("go").arg("version").output();
+    go.map(|_| package().join("tests/course")).map_err(|_| "`go` is not on the PATH".to_string())
+}
+
+/// Returns a copy of the Go solution.
+fn copy_of_course() -> Result<TempDir, String> {
+    let copy = tempfile::tempdir().unwrap();
+    let sources = course()?.join("src");
+    assert!(Command::new("cp").arg("-R").arg(sources).arg(copy.path()).status().unwrap().success());
+    Ok(copy)
+}
+
+fn edit(folder: &TempDir, file: &str, old: &str, new: &str) {
+    let file = folder.path().join("src").join(file);
+    let source = fs::read_to_string(&file).unwrap();
+    assert!(source.contains(old), "{} has no {old}", file.display());
+    fs::write(file, source.replace(old, new)).unwrap();
+}
+
+/// Runs the program, checks its exit status, and returns its errors and its output.
+fn golab(folder: &Path, variables: &[(&str, &str)], arguments: &str, status: i32) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_golab"));
+    command.current_dir(folder).envs(variables.iter().copied());
+    let output = command.args(shlex::split(arguments).unwrap()).output().unwrap();
+    let text = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(status), "golab {arguments} with {variables:?}:\n{text}");
+    text
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is missing in:\n{text}");
+    }
+}
+
+/// Returns the `PATH` with a folder in front.
+fn path_with(folder: &Path) -> String {
+    format!("{}:{}", folder.display(), env::var("PATH").unwrap())
+}
+
+/// Writes a script with the name `go`, and returns a `PATH` on which it comes first.
+fn fake_go(folder: &TempDir, script: &str) -> String {
+    let file = folder.path().join("go");
+    fs::write(&file, format!("#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\n")).unwrap();
+    fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
+    path_with(folder.path())
+}
+
+#[test]
+fn the_correct_raft_passes() {
+    let text = golab(&or_skip!(course()), &[], "run raft --seeds 1", 0);
+    assert_has(&text, &["44 scenarios, 44 runs: all passed"]);
+}
+
+#[test]
+fn the_correct_services_pass() {
+    // The controller's clerks get their IDs from a global counter.
+    let scenarios = "one_partition_3a snapshot_rpc_3b snapshot_unreliable_recover_3b paused_leader_3x \
+                     lost_entries_3x adversary_3x 4a random_changes_4ax adversary_4ax snapshot_4b \
+                     challenge1_delete_4b concurrent_moves_4x";
+    let text = golab(&or_skip!(course()), &[], &format!("run {scenarios} --seeds 1"), 0);
+    assert_has(&text, &["14 scenarios, 14 runs: all passed"]);
+}
+
+/// Each mistake, a scenario that finds it within the default seeds, and parts of the report.
+const MISTAKES: [(&str, &str, &[&str]); 15] = [
+    ("stale_win", "any_order_2x", &["election safety"]),
+    ("heartbeat_gap", "any_order_2x", &["panic", "(*Raft).nextRequest"]),
+    ("start_gap", "any_order_2x", &["state machine safety"]),
+    ("two_appliers", "unreliable_agree_2c", &["apply order"]),
+    ("snapshot_overtakes", "crash_points_2x", &["apply order"]),
+    ("late_waiter", "snapshot_size_3b", &["time limit", "rsm/server.go:"]),
+    ("forgets_vote", "double_vote_2x", &["election safety", "RequestVote {Term:1 "]),
+    ("two_saves", "snapshot_crashes_3x", &["linearizability"]),
+    ("holds_lock", "snapshot_basic_2d", &["(*Raft).Snapshot [sync.Mutex.Lock]", "[chan send]"]),
+    (
+        "panics",
+        "fail_agree_2b",
+        &["panics: runtime error: index out of range", "raft/follower.go:"],
+    ),
+    ("spins", "initial_election_2a", &["endless loop", ": (*Raft).becomeLeader"]),
+    ("fatal", "rejoin_2b", &["has ended (exit status: 1). Its last output:"]),
+    ("no_sessions", "lost_answer_3x", &["linearizability"]),
+    ("map_order", "multi_4a", &["same on all servers"]),
+    ("drops_sessions", "lost_answer_4x", &["linearizability"]),
+];
+
+#[test]
+fn mistakes_are_found_and_explained() {
+    let course = or_skip!(course());
+    for (mistake, scenario, parts) in MISTAKES {
+        let arguments = format!("run {scenario} --fail-fast");
+        assert_has(&golab(&course, &[("MISTAKE", mistake)], &arguments, 1), parts);
+    }
+}
+
+#[test]
+fn runs_repeat_with_the_newest_and_the_oldest_go() {
+    let course = or_skip!(course());
+    let oldest = or_skip!(env::var("OLDEST_GO").map_err(|_| "OLDEST_GO is not set".to_string()));
+    for path in [env::var("PATH").unwrap(), path_with(Path::new(&oldest))] {
+        let arguments = "determinism 2a persist1_2c snapshot_init_2d one_partition_3a --seeds 4";
+        let text = golab(&course, &[("PATH", &path)], arguments, 0);
+        assert_has(&text, &["24 runs: the same both times"]);
+        assert!(!text.contains("FAILED"), "{text}");
+    }
+}
+
+#[test]
+fn printing_is_traced_and_changes_no_run() {
+    let course = or_skip!(course());
+    let arguments = "replay TestReElection2A --seed 2";
+    let [quiet, chatty] = ["0", "1"].map(|it| golab(&course, &[("DEBUG", it)], arguments, 0));
+    assert_has(
+        &chatty,
+        &["** printed: 2026/01/01 00:00:00 server ", " becomes leader in term 1\n"],
+    );
+    assert_has(&quiet, &["** Call returns false: Raft.RequestVote to n"]);
+    let fingerprint = |text: &str| text.rsplit_once("fingerprint").unwrap().1.to_string();
+    assert_eq!(fingerprint(&quiet), fingerprint(&chatty));
+}
+
+#[test]
+fn the_manual_quotes_real_output() {
+    let course = or_skip!(course());
+    let page = fs::read_to_string(package().join("../../docs/learn/GO.md")).unwrap();
+    let examples: Vec<&str> = page.split("```console\n$ golab ").skip(1).collect();
+    assert!(!examples.is_empty());
+    for example in examples {
+        let (arguments, quoted) = example.split_once("\n```").unwrap().0.split_once('\n').unwrap();
+        let text = golab(&course, &[("MISTAKE", "forgets_vote")], arguments, 1);
+        assert_has(&text, &quoted.lines().filter(|line| *line != "...").collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn the_year_names_the_parts() {
+    let copy = or_skip!(copy_of_course());
+    fs::write(copy.path().join("src/raft/lab_test.go"), "package raft // TestInitialElection3A")
+        .unwrap();
+    // The program also finds the repository from one of its folders.
+    let folder = copy.path().join("src/raft");
+    let text = golab(&folder, &[], "run 3a TestBasicAgree3B --seeds 1", 0);
+    assert_has(&text, &["initial_election_3a", "3A    leader election", "3B    log replication"]);
+    assert_has(&golab(&folder, &[], "list kvraft", 0), &["4a: key/value store (14 scenarios)"]);
+    golab(&folder, &[], "run 2a", 2);
+    golab(&folder, &[], "replay 3b --seed 1 --html run.html", 2);
+    golab(&folder, &[], "replay basic_agree_3b --seed 1 --html run.html", 0);
+    assert_has(&fs::read_to_string(folder.join("run.html")).unwrap(), &["AppendEntries {Term:"]);
+}
+
+#[test]
+fn a_lab_that_is_broken_or_unfinished_stops_no_other() {
+    let copy = or_skip!(copy_of_course());
+    edit(&copy, "kvraft/server.go", "package kvraft", "package kvraft\n\nimport \"os\"");
+    let empty = "package shardkv\n\nfunc (kv *ShardKV) Get(args *A, reply *R) {\n\t// To do.\n}\n";
+    fs::write(copy.path().join("src/shardkv/server.go"), empty).unwrap();
+    let text = golab(copy.path(), &[], "run 3a", 2);
+    assert_has(&text, &["kvraft doesn't compile:", "kvraft/server.go:", "\"os\" imported and not"]);
+    let text = golab(copy.path(), &[], "run 4b", 2);
+    assert_has(&text, &["shardkv isn't written yet: its handler Get is empty"]);
+    assert!(golab(copy.path(), &[], "run 2a --seeds 1", 0).starts_with("3 scenarios"));
+}
+
+#[test]
+fn a_wrong_folder_or_go_gets_one_sentence() {
+    let (course, empty) = (or_skip!(course()), tempfile::tempdir().unwrap());
+    let refusal = |folder: &Path, path: &str, expected: &str| {
+        let text = golab(folder, &[("PATH", path)], "run 2a", 2);
+        assert!(text.contains(expected) && text.lines().count() == 1, "{text}");
+    };
+    refusal(empty.path(), "", "start golab in the folder of your 6.824 or 6.5840 repository");
+    refusal(&course, &empty.path().to_string_lossy(), "`go` is not on the PATH; install Go 1.24");
+    let path = fake_go(&empty, "echo /; echo go1.21.5");
+    refusal(&course, &path, "go1.21.5 is too old for golab");
+    let path = fake_go(&empty, "echo /; echo go1.99");
+    refusal(&course, &path, "go1.99 is unknown to golab");
+    assert_has(&golab(empty.path(), &[], "--help", 0), &["Usage: golab", "determinism"]);
+    assert_has(&golab(&course, &[], "run --graded", 2), &["only for solutions in Rust"]);
+}
+
+#[test]
+fn the_files_of_the_overlay_pass_go_vet() {
+    let copy = or_skip!(copy_of_course());
+    // `go vet` changes into the folder of each package.
+    fs::create_dir(copy.path().join("src/golab_driver")).unwrap();
+    let script = r#"
+        for word; do
+            if [ "$before" = -overlay ]; then
+                go vet -tags=faketime -overlay "$word" ./golab_driver ./labrpc ./raft || exit
+            fi
+            before=$word
+        done
+        exec go "$@""#;
+    let path = fake_go(&copy, script);
+    let arguments = "run initial_election_2a one_partition_3a rejection_4b --seeds 1";
+    golab(copy.path(), &[("PATH", &path)], arguments, 0);
+}
+
+#[test]
+fn the_raft_in_python_passes() {
+    let arguments = "--program 'python3 raft.py' run 2 double_vote_2x stale_snapshot_2x --seeds 1";
+    let text = golab(&package().join("python"), &[], arguments, 0);
+    assert_has(&text, &["30 scenarios, 30 runs: all passed"]);
+}
+
+#[test]
+fn a_program_that_breaks_the_protocol_is_told_how() {
+    let folder = tempfile::tempdir().unwrap();
+    for (answers, expected) in [
+        ("done", "its first line must be `protocol 1`"),
+        ("protocol 2\ndone", "its first line must be `protocol 1`"),
+        ("protocol 1\nhello\ndone", "`hello` is no answer"),
+        ("protocol 1\ncall 1 7 Vote x\ndone", "there is no server 7"),
+        ("protocol 1\nreply 5 x\ndone", "there is no open request 5"),
+        ("protocol 1\nstatus 1 yes\ndone", "field 2 of `status` is invalid: yes"),
+        ("protocol 1\nsave\ndone", "`save` needs more than 0 fields"),
+        ("protocol 1\nsave #99999999999", "#99999999999 isn't a length"),
+        ("protocol 1\napply 9223372036854775807 x\ndone", "but its service needs entry 1"),
+        ("protocol 1\napply -9223372036854775808 x\ninstall 1 x\ndone", "that no service took"),
+    ] {
+        fs::write(folder.path().join("answers"), format!("{answers}\n")).unwrap();
+        let arguments = "--program 'cat answers -' run initial_election_2a --seeds 1";
+        assert_has(&golab(folder.path(), &[], arguments, 1), &[expected]);
+    }
+    assert_has(&golab(folder.path(), &[], "--program ./missing run", 2), &["cannot start"]);
+}
