@@ -121,7 +121,7 @@ impl<P: Process> World<P> {
         (self.codec.encode)(&(calls.failure)(call), &mut bytes);
         let slot = self.store_news(caller, callee);
         self.in_flight[slot as usize].as_mut().expect("it was just stored").bytes = bytes;
-        // Even a reliable network takes time. Otherwise, a caller that retries would stop the clock.
+        // Even a reliable network takes time. Otherwise, retries would stop the clock.
         let delay = self.network.delay.start + draw_delay(self.seed, call, longest);
         self.schedule(self.now + delay, QueuedEvent::Arrival(slot));
     }

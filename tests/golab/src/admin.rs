@@ -53,7 +53,7 @@ impl Admin {
         let invalid = |_| {
             Failure::new(
                 Rule::Query,
-                "got a configuration with a negative number or gid, or with a server that never joined",
+                "got a configuration with a negative number or an unknown server",
             )
         };
         let config = self.controller().learn(config_of(answer).map_err(invalid)?)?;

@@ -4,7 +4,7 @@ use crate::course::Lab;
 use crate::raft_server::Server;
 use crate::run::{Trial, foreign};
 use crate::services::GoLab;
-use crate::solution::{Schedule, Solution, Source};
+use crate::solution::{Program, Schedule, Solution, Source};
 use harness::node::{Cx, Node};
 use harness::property::{FailureKind, NoProgress, Skipped};
 use harness::raft_cluster::Setup;
@@ -44,14 +44,12 @@ const UNFAIR: [&str; 15] = [
     "holders_4ax",
 ];
 
-/// The scenarios in which no goroutine is parked.
-const UNPARKED: [&str; 10] = [
-    // They measure time, or count messages.
-    "count_2b",
-    "rpc_bytes_2b",
-    "speed_3a",
-    "speed_3b",
-    // They stop all clocks, so a parked goroutine would miss its cue.
+/// The scenarios that measure time or traffic. Their network is as fast as the course's, and no
+/// goroutine is parked.
+const MEASURED: [&str; 4] = ["count_2b", "rpc_bytes_2b", "speed_3a", "speed_3b"];
+
+/// The scenarios that stop all clocks, so that a parked goroutine would miss its cue.
+const STEERED: [&str; 6] = [
     "figure_8_2x",
     "figure_8_committed_2x",
     "double_vote_2x",
@@ -60,8 +58,8 @@ const UNPARKED: [&str; 10] = [
     "deposed_leader_2x",
 ];
 
-/// The scenarios in which a goroutine may [stall](Schedule::may_stall). Their faults are random, and
-/// they demand little progress meanwhile.
+/// The scenarios in which a goroutine may [stall](Schedule::may_stall). Their faults are random,
+/// and they demand little progress meanwhile.
 const STALLED: [&str; 7] = [
     "crash_points_2x",
     "late_messages_2x",
@@ -187,8 +185,9 @@ fn run(case: &Case, solution: &'static Solution, seed: u64, options: &Options) -
 }
 
 fn schedule(scenario: &str, seed: u64) -> Schedule {
+    let is_unparked = MEASURED.contains(&scenario) || STEERED.contains(&scenario);
     let of_seed = PARK_ONE_IN[seed as usize % PARK_ONE_IN.len()];
-    let park_one_in = if UNPARKED.contains(&scenario) { 0 } else { of_seed };
+    let park_one_in = if is_unparked { 0 } else { of_seed };
     Schedule { park_one_in, may_stall: park_one_in > 0 && STALLED.contains(&scenario) }
 }
 
@@ -201,10 +200,10 @@ fn run_once(
 ) -> Report {
     let Scenario { name, part, .. } = case.scenario;
     let lab = Lab::of_part(part);
-    let scratch = tempfile::tempdir_in(&solution.scratch).map_err(|it| it.to_string());
-    let (program, scratch) = match (solution.program(lab), scratch) {
-        (Ok(program), Ok(scratch)) => (program, scratch),
-        (Err(why), _) | (_, Err(why)) => {
+    let with_folder = |it: &'static Program| Ok((it, it.working_folder(lab, &solution.scratch)?));
+    let (program, scratch) = match solution.program(lab).and_then(with_folder) {
+        Ok(both) => both,
+        Err(why) => {
             let outcome = Err(Failure::new(NoProgress::Script, why));
             return Report { outcome, ..Report::empty(case.scenario, seed) };
         }
@@ -215,6 +214,7 @@ fn run_once(
         schedule: schedule(name, seed),
         dead_link_delay: Duration::from_millis(if lab == Lab::Raft { 7_000 } else { 100 }),
         repeats_requests,
+        is_network_fast: MEASURED.contains(&name),
         call_timeout: call_timeout(part),
         cpu: Cell::default(),
         waiting: RefCell::default(),

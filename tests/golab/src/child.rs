@@ -88,7 +88,7 @@ impl Write for Connection {
     }
 }
 
-/// Returns the failure of a program that doesn't keep to the protocol. The facts lack their subject.
+/// Returns the failure of a program that doesn't keep to the protocol. The facts lack a subject.
 pub fn broken_protocol(why: impl Display) -> Failure {
     Failure::new("protocol", format!("breaks the protocol: {why}"))
 }

@@ -13,6 +13,9 @@ use std::process::{Command, Output};
 /// The package of the program, which exists only in the overlay.
 const DRIVER: &str = "golab_driver";
 
+const LEFT_OUT: &str = "\nIf `go test` finds these names, define them in a file of your own. golab \
+                        leaves out _test.go files, and since 2025 the course's tester";
+
 macro_rules! driver_files {
     ($($name:literal),*) => { &[$(($name, include_str!(concat!("../go/driver/", $name)))),*] };
 }
@@ -76,17 +79,26 @@ pub fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathBuf, Str
     write(&list, &json.map_err(|it| format!("Go can't compile in this folder: {it}"))?)?;
 
     if std::io::stderr().is_terminal() {
-        eprintln!("Compiling {package} (the first time also Go's library, for about a minute)");
+        let year = course.year;
+        eprintln!("Compiling {package}, in the layout of {year}; the first time can take a minute");
     }
     let mut build = go(course);
-    build.args(["build", "-tags=faketime", "-trimpath=false", "-buildvcs=false", "-ldflags=-s -w"]);
+    build.args([
+        "build",
+        "-tags=faketime",
+        "-trimpath=false",
+        "-race=false",
+        "-buildvcs=false",
+        "-ldflags=-s -w",
+    ]);
     build.arg("-overlay").arg(list).arg("-o").arg(&program).arg(format!("./{DRIVER}"));
     let output = run(&mut build)?;
     if output.status.success() {
         return Ok(program);
     }
     let message = String::from_utf8_lossy(&output.stderr);
-    Err(format!("{package} doesn't compile:\n{}", message.trim_end()))
+    let hint = if message.contains("undefined: ") { LEFT_OUT } else { "" };
+    Err(format!("{package} doesn't compile:\n{}{hint}", message.trim_end()))
 }
 
 fn go(course: &Course) -> Command {

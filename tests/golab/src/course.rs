@@ -26,7 +26,7 @@ impl Lab {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Course {
     /// The folder with the packages, usually `src`.
     pub sources: PathBuf,
@@ -34,6 +34,8 @@ pub struct Course {
     pub year: u16,
     /// What the import of a package has before its name, such as `6.5840/` or `../`.
     pub import_prefix: String,
+    /// Whether the tests call `CondInstallSnapshot`. Some students have put that into later years.
+    pub has_conditional_install: bool,
 }
 
 impl Course {
@@ -58,12 +60,17 @@ impl Course {
                 return Err(unknown(&format!("has no package {package}")));
             }
         }
-        let year = year_of(&sources);
+        let config =
+            without_comments(&read_source(&sources.join("raft/config.go")).unwrap_or_default());
+        let year = year_of(&sources, &config);
         let raft = read_package(&sources.join(if year < 2025 { "raft" } else { "raft1" }));
         let Some(import_prefix) = import_prefix(&raft) else {
             return Err(unknown("has a Raft that doesn't import labrpc"));
         };
-        Ok(Self { sources, year, import_prefix })
+        // Without the tests, only the solution can tell.
+        let caller = if config.is_empty() && year < 2025 { &raft } else { &config };
+        let has_conditional_install = caller.contains("CondInstallSnapshot(");
+        Ok(Self { sources, year, import_prefix, has_conditional_install })
     }
 
     /// Returns the folder of a lab's package.
@@ -98,7 +105,7 @@ impl Course {
         let source = read_package(&self.sources.join(package));
         if source.is_empty() {
             Some(format!("there is no package {package}"))
-        } else if method_bodies(&source, handler).any(str::is_empty) {
+        } else if are_empty(&source, handler) == Some(true) {
             Some(format!("{package} isn't written yet: its handler {handler} is empty"))
         } else {
             None
@@ -111,23 +118,25 @@ impl Course {
             return Some("the course of 2020 has no tests of Raft's snapshots");
         }
         let source = read_package(&self.sources.join(self.package(Lab::Raft)));
-        let is_written = method_bodies(&source, "Snapshot").any(|body| !body.is_empty());
+        let is_written = are_empty(&source, "Snapshot") == Some(false);
         (!is_written).then_some("Raft's snapshots aren't written yet: Snapshot is empty or missing")
     }
 }
 
-fn year_of(sources: &Path) -> u16 {
-    let read = |file: &str| fs::read_to_string(sources.join(file)).unwrap_or_default();
-    let config = without_comments(&read("raft/config.go"));
-    let mut files = go_files(&sources.join("raft")).into_iter();
-    let is_lab_3 = files.any(|it| read(&it.to_string_lossy()).contains("TestInitialElection3A"));
+/// `config` is the code of the Raft tests' `config.go`.
+fn year_of(sources: &Path, config: &str) -> u16 {
+    let has_new_name =
+        |file: &PathBuf| read_source(file).is_ok_and(|it| it.contains("TestInitialElection3A"));
+    let is_lab_3 = go_files(&sources.join("raft")).iter().any(has_new_name);
     if sources.join("raft1/raft.go").is_file() {
         2025
     } else if is_lab_3 {
         2024
     } else if config.contains(".CondInstallSnapshot(") {
         if config.contains("ingestSnap") { 2022 } else { 2021 }
-    } else if config.contains("applierSnap") || config.is_empty() {
+    } else if config.contains("applierSnap")
+        || config.is_empty() && !sources.join("shardmaster").is_dir()
+    {
         2023
     } else {
         2020
@@ -161,12 +170,14 @@ fn read_package(folder: &Path) -> String {
 }
 
 fn without_comments(source: &str) -> String {
-    let mut code = String::new();
-    for line in source.lines() {
-        code += line.split("//").next().unwrap_or_default();
+    let (mut code, mut rest) = (String::new(), source);
+    while let Some(start) = ["//", "/*"].iter().filter_map(|it| rest.find(it)).min() {
+        code += &rest[..start];
+        let end = if rest[start..].starts_with("//") { "\n" } else { "*/" };
+        rest = rest[start..].split_once(end).map_or("", |(_, after)| after);
         code.push('\n');
     }
-    code
+    code + rest
 }
 
 fn import_prefix(source: &str) -> Option<String> {
@@ -174,12 +185,34 @@ fn import_prefix(source: &str) -> Option<String> {
     Some(before.rsplit_once('"')?.1.to_string())
 }
 
-/// Returns the start of the body of each method with this name, up to its first closing brace.
-fn method_bodies<'a>(source: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
-    source.split("\nfunc (").skip(1).filter_map(move |method| {
-        let (_, signature) = method.split_once(')')?;
+/// Returns whether each method with this name has an empty body, except for that of the clerk.
+/// Returns `None` if there is none.
+fn are_empty(source: &str, name: &str) -> Option<bool> {
+    let source = source.replace("interface{}", "any").replace("struct{}", "any");
+    let is_empty = |method: &str| {
+        let (receiver, signature) = method.split_once(')')?;
+        if receiver.ends_with("Clerk") {
+            return None;
+        }
         let (_, body) =
             signature.trim_start().strip_prefix(name)?.strip_prefix('(')?.split_once('{')?;
-        Some(body.split_once('}')?.0.trim())
-    })
+        Some(body.trim_start().starts_with('}'))
+    };
+    source.split("\nfunc (").skip(1).filter_map(is_empty).reduce(|all, it| all && it)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_method_without_code_is_unwritten() {
+        let empty = "\nfunc (kv *KV) Get(args *A, reply *R) {\n\t// To do. /*\n}\n";
+        let other = "\nfunc (c *cache) Get(key string) interface{} { return nil }\n";
+        let check = |source: &str| are_empty(&without_comments(source), "Get");
+        assert_eq!(check(empty), Some(true));
+        assert_eq!(check(other), Some(false));
+        assert_eq!(check(&format!("{empty}{other}")), Some(false));
+        assert_eq!(check(&format!("/*{empty}*/")), None);
+    }
 }

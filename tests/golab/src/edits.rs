@@ -26,7 +26,7 @@ pub const ADDED: [(&str, &str); 3] = [
 ];
 
 /// The files that are changed. No edit adds a line, so stacks have the right line numbers.
-pub const EDITED: [(&str, &[Edit]); 9] = [
+pub const EDITED: [(&str, &[Edit]); 10] = [
     (
         "runtime/proc.go",
         &[
@@ -74,6 +74,8 @@ pub const EDITED: [(&str, &[Edit]); 9] = [
         "runtime/time_fake.go",
         &[Append("n int32) int32 {", " if fd == 1 || fd == 2 { return golabWrite(p, n) };")],
     ),
+    // Solutions seed generators with it. In the course, all servers have the same one.
+    ("os/exec.go", &[Replace("return syscall.Getpid()", "return 4242")]),
     (
         "sync/mutex.go",
         &[
@@ -86,6 +88,7 @@ pub const EDITED: [(&str, &[Edit]); 9] = [
         &[
             Replace("func (rw *RWMutex) Lock()", "func (rw *RWMutex) golabLock()"),
             Replace("func (rw *RWMutex) RLock()", "func (rw *RWMutex) golabRLock()"),
+            Replace("func (rw *RWMutex) RUnlock()", "func (rw *RWMutex) golabRUnlock()"),
         ],
     ),
     (

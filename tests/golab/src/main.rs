@@ -6,7 +6,7 @@
 //! | modules | their job |
 //! |---|---|
 //! | `program`, `cases` | the command line, and the scenarios that are fair to the course's rules |
-//! | `course`, `compile`, `edits`, `solution` | find the solution, and compile it with the files in `go` |
+//! | `course`, `compile`, `edits`, `solution` | compile the solution with the files in `go` |
 //! | `raft_server`, `services`, `admin` | the roles of nodes, as the scenarios see them |
 //! | `remote`, `child`, `record`, `message`, `disk` | a node in another process, and the protocol |
 //! | `run`, `commands`, `configs`, `affinity` | what the nodes of a run share |

@@ -5,10 +5,13 @@ use crate::course::{Course, Lab};
 use crate::solution::{Solution, Source};
 use lab::cli::{BAD_USE, Console, main_with};
 use scenarios::internal::{default_part, foreign_catalogue};
-use std::env;
 use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal};
 use std::sync::OnceLock;
+use std::{env, fs, process};
+
+/// The exit status with which shells report Ctrl-C.
+const INTERRUPTED: i32 = 130;
 
 static SOLUTION: OnceLock<Solution> = OnceLock::new();
 
@@ -44,6 +47,12 @@ fn run(mut words: Vec<OsString>, console: &mut Console<'_>) -> Result<u8, String
     };
     let scratch = tempfile::Builder::new().prefix("golab-").tempdir();
     let scratch = scratch.map_err(|it| format!("cannot create a temporary folder: {it}"))?;
+    let folder = scratch.path().to_path_buf();
+    // The processes of the nodes end when their input does.
+    let _ = ctrlc::set_handler(move || {
+        let _ = fs::remove_dir_all(&folder);
+        process::exit(INTERRUPTED);
+    });
     let solution = SOLUTION.get_or_init(|| Solution::new(source, scratch.path()));
     let (cases, obstacles) = cases(solution);
     if cases.is_empty() && !wants_help {

@@ -47,8 +47,8 @@ impl Server {
             Applier::Snapshots { every } => every,
         };
         let mut rest = Record::default();
-        if let Some(year) = Run::current().trial.program.year {
-            rest = rest.with((2021..=2022).contains(&year));
+        if let Some(course) = &Run::current().trial.program.course {
+            rest = rest.with(course.has_conditional_install);
         }
         crate::disk::recover(cx.disk);
         let snapshot = cx.disk.snapshot().to_vec();
@@ -123,7 +123,8 @@ impl Server {
         cx.note("applied", format_args!("entry {index}: {shown}"));
         let next = i64::try_from(self.history.len() + 1).unwrap_or(i64::MAX);
         // The course's tests accept a repeated entry without snapshots, and in 2021 also with them.
-        let may_repeat = self.every == 0 || self.remote.run.trial.program.year == Some(2021);
+        let course = self.remote.run.trial.program.course.as_ref();
+        let may_repeat = self.every == 0 || course.is_some_and(|it| it.year == 2021);
         ensure!(
             index == next || index < next && may_repeat,
             APPLY_ORDER,
@@ -212,7 +213,7 @@ impl RaftServer for Server {
         let (mut budget, text) = (START_TIME, command.escape_ascii());
         self.started = None;
         while let Some(some) = answers {
-            // `Start` itself may be the goroutine that stalls. Then messages should arrive meanwhile.
+            // `Start` itself may be the goroutine that stalls. Then messages arrive meanwhile.
             if some.iter().any(|it| it.name == "stalled") {
                 budget = Duration::ZERO;
             }

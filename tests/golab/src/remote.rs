@@ -6,6 +6,7 @@ use crate::disk;
 use crate::message::Message;
 use crate::record::Record;
 use crate::run::Run;
+use crate::stacks;
 use harness::property::NoProgress;
 use harness::{Failure, Outcome};
 use labrpc::{Context, Instant, NodeId};
@@ -152,7 +153,7 @@ impl Remote {
         if self.run.is_traced {
             let printed = child.take_printed();
             // The failure has the stack of a panic, without its addresses.
-            let printed = printed.split("\ngoroutine ").next().unwrap_or_default();
+            let printed = if answers.is_ok() { &printed } else { stacks::before_stacks(&printed) };
             for line in printed.lines().filter(|line| !line.is_empty()) {
                 cx.note("printed", format_args!("{line}"));
             }

@@ -12,7 +12,7 @@ use harness::internal::Foreign;
 use harness::node::{AnyMessage, Node};
 use harness::simulation::{Simulation, StepObserver};
 use harness::{Failure, Outcome};
-use labrpc::{Calls, NodeId, World};
+use labrpc::{Calls, Network, NodeId, World};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -27,6 +27,8 @@ pub struct Trial {
     pub scratch: TempDir,
     pub schedule: Schedule,
     pub dead_link_delay: Duration,
+    /// Whether messages take a fraction of a millisecond, instead of several.
+    pub is_network_fast: bool,
     /// Whether a request may arrive twice, or after its call has failed. In the course it can't.
     pub repeats_requests: bool,
     /// After this time, a call fails even if the network still has its request or reply.
@@ -93,6 +95,10 @@ fn prepare(simulation: &mut Simulation) {
     );
     calls.dead_link_delay = trial.dead_link_delay;
     simulation.act(|world| world.track_calls(calls));
+    if trial.is_network_fast {
+        let delay = Duration::from_micros(50)..Duration::from_micros(200);
+        simulation.act(|world| world.set_network(Network { delay, ..Network::reliable() }));
+    }
     let run = Rc::new(Run {
         trial,
         is_traced: simulation.world().trace().is_on(),
@@ -131,7 +137,7 @@ impl Drop for Observer {
                 answers.iter().find(|it| it.name == "stacks").and_then(|it| it.bytes(0).ok());
             let lines = stacks::waiting(
                 &String::from_utf8_lossy(dump.unwrap_or_default()),
-                &run.trial.program.sources,
+                run.trial.program.sources(),
             );
             match groups.iter_mut().find(|(known, _)| *known == lines) {
                 Some((_, ids)) => ids.push(id),

@@ -6,9 +6,11 @@ use crate::course::{Course, Lab};
 use crate::record::Record;
 use crate::remote::EPOCH;
 use std::env;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
+use tempfile::TempDir;
 
 /// Each process seeds `math/rand` in its own way, because the course's servers share one generator.
 const GODEBUG: &str = "adaptivestackstart=0,asyncpreemptoff=1,randautoseed=1,randseednop=1";
@@ -29,10 +31,8 @@ pub struct Solution {
 pub struct Program {
     path: PathBuf,
     arguments: Vec<PathBuf>,
-    /// The folder of a Go solution's packages.
-    pub sources: PathBuf,
-    /// The year of a Go solution.
-    pub year: Option<u16>,
+    /// `None` unless the solution is in Go.
+    pub course: Option<Course>,
     /// Whether clerks get their numbers from a global counter.
     pub counts_clerks: bool,
 }
@@ -56,10 +56,10 @@ impl Solution {
         let program = self.programs[lab as usize].get_or_init(|| match &self.source {
             Source::Go(course) => {
                 let path = compile(course, lab, &self.scratch)?;
-                let (year, sources) = (Some(course.year), course.sources.clone());
-                let program =
-                    Program { path, arguments: Vec::new(), sources, year, counts_clerks: false };
-                let counts_clerks = lab != Lab::Raft && program.has_counter(&self.scratch)?;
+                let course = Some(course.clone());
+                let program = Program { path, arguments: Vec::new(), course, counts_clerks: false };
+                let counts_clerks = lab != Lab::Raft
+                    && program.has_counter(program.working_folder(lab, &self.scratch)?.path())?;
                 Ok(Program { counts_clerks, ..program })
             }
             Source::Command(words) => {
@@ -76,8 +76,7 @@ impl Solution {
                 let program = Program {
                     path,
                     arguments: words.collect(),
-                    sources: PathBuf::new(),
-                    year: None,
+                    course: None,
                     counts_clerks: false,
                 };
                 program.start(&self.scratch, 0, EPOCH, Schedule::default())?;
@@ -90,7 +89,12 @@ impl Solution {
 
 impl Program {
     pub fn is_go(&self) -> bool {
-        self.year.is_some()
+        self.course.is_some()
+    }
+
+    /// Returns the folder of the code that stacks show.
+    pub fn sources(&self) -> &Path {
+        self.course.as_ref().map_or(&self.path, |it| &it.sources)
     }
 
     /// Starts a process whose clock shows `time`.
@@ -111,25 +115,39 @@ impl Program {
             command.env("GOMAXPROCS", "1").env("GOGC", "off").env("GOMEMLIMIT", "off");
             command.env("GOTRACEBACK", "single").env("TZ", "UTC");
         }
-        Child::start(command, &self.sources)
+        Child::start(command, self.sources())
             .map_err(|it| format!("cannot start {}: {it}", self.path.display()))
     }
 
-    /// Returns whether the first clerks of two processes are equal, and the second ones differ from
-    /// them.
+    /// Returns whether a field of the first clerk is the same in each process, and differs from
+    /// that of the second clerk.
     fn has_counter(&self, folder: &Path) -> Result<bool, String> {
-        let clerks = |seed| {
+        let mut fields: Vec<Vec<Record>> = Vec::new();
+        for seed in 1..=4 {
             let time = EPOCH + 1_000 * seed;
             let boot = Record::new("boot").with("probe").with(seed).with(0).with("").with(0);
-            let answers = self
-                .start(folder, seed, time, Schedule::default())?
-                .step(time, &boot.with("").with(""));
+            let mut child = self.start(folder, seed, time, Schedule::default())?;
             // The scenarios will report a failure.
-            let mut answers = answers.unwrap_or_default();
-            answers.retain(|it| it.name == "clerks");
-            Ok::<_, String>(answers)
+            fields.push(child.step(time, &boot.with("").with("")).unwrap_or_default());
+        }
+        let is_counter = |(at, field): (usize, &Record)| {
+            let differs = field.name == "field" && field.bytes(0) != field.bytes(1);
+            differs && fields.iter().all(|other| other.get(at) == Some(field))
         };
-        let mut pairs = clerks(1)?.into_iter().zip(clerks(2)?);
-        Ok(pairs.any(|(one, other)| one == other && one.bytes(0) != one.bytes(1)))
+        Ok(fields[0].iter().enumerate().any(is_counter))
+    }
+
+    /// Creates a working folder in `parent`. It has the folders of the lab's package, without their
+    /// files, because `go test` would run there and a solution may log into one.
+    pub fn working_folder(&self, lab: Lab, parent: &Path) -> Result<TempDir, String> {
+        let folder = tempfile::tempdir_in(parent);
+        let folder = folder.map_err(|it| format!("cannot create a temporary folder: {it}"))?;
+        if let Some(course) = &self.course {
+            let entries = fs::read_dir(course.sources.join(course.package(lab)));
+            for entry in entries.into_iter().flatten().flatten().filter(|it| it.path().is_dir()) {
+                let _ = fs::create_dir(folder.path().join(entry.file_name()));
+            }
+        }
+        Ok(folder)
     }
 }

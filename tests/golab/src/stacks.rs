@@ -16,14 +16,24 @@ struct Goroutine {
     calls: Vec<String>,
 }
 
+/// Returns the state in the first line of a stack, such as `goroutine 7 [chan send, 2 minutes]:`.
+fn state_in(line: &str) -> Option<&str> {
+    let rest = line.strip_prefix("goroutine ")?.strip_prefix(|it: char| it.is_ascii_digit())?;
+    rest.strip_suffix("]:")?.split_once('[')?.1.split(',').next()
+}
+
+/// Returns what was printed before the first stack.
+pub fn before_stacks(printed: &str) -> &str {
+    let lines = printed.split_inclusive('\n').take_while(|it| state_in(it.trim_end()).is_none());
+    &printed[..lines.map(str::len).sum()]
+}
+
 fn goroutines(printed: &str, sources: &Path) -> Vec<Goroutine> {
     let mut all: Vec<Goroutine> = Vec::new();
     let mut function = "";
     for line in printed.lines() {
-        if line.starts_with("goroutine ")
-            && let Some((_, state)) = line.split_once('[')
-        {
-            let state = state.split([',', ']']).next().unwrap_or_default().to_string();
+        if let Some(state) = state_in(line) {
+            let state = state.to_string();
             all.push(Goroutine { state, calls: Vec::new() });
         } else if let (Some(place), Some(goroutine)) = (line.strip_prefix('\t'), all.last_mut()) {
             if place.contains("/labrpc/golab.go") {
@@ -56,7 +66,7 @@ fn indented(calls: &[String]) -> String {
 
 /// Returns the message and the calls of a panic or a fatal error, if there was one.
 pub fn panic(printed: &str, sources: &Path) -> Option<String> {
-    let (before, _) = printed.split_once("\ngoroutine ")?;
+    let before = Some(before_stacks(printed)).filter(|it| it.len() < printed.len())?;
     let start =
         ["panic: ", "fatal error: "].iter().find_map(|it| Some(before.rfind(it)? + it.len()))?;
     let message = printed[start..].lines().next()?;

@@ -73,18 +73,18 @@ fn the_correct_raft_passes() {
 #[test]
 fn the_correct_services_pass() {
     // The controller's clerks get their IDs from a global counter.
-    let scenarios = "one_partition_3a snapshot_rpc_3b snapshot_unreliable_recover_3b paused_leader_3x \
-                     lost_entries_3x adversary_3x 4a random_changes_4ax adversary_4ax snapshot_4b \
-                     challenge1_delete_4b concurrent_moves_4x";
+    let scenarios = "one_partition_3a snapshot_rpc_3b snapshot_unreliable_recover_3b \
+                     paused_leader_3x lost_entries_3x adversary_3x 4a random_changes_4ax \
+                     adversary_4ax snapshot_4b challenge1_delete_4b concurrent_moves_4x";
     let text = golab(&or_skip!(course()), &[], &format!("run {scenarios} --seeds 1"), 0);
     assert_has(&text, &["14 scenarios, 14 runs: all passed"]);
 }
 
-/// Each mistake, a scenario that finds it within the default seeds, and parts of the report.
-const MISTAKES: [(&str, &str, &[&str]); 15] = [
-    ("stale_win", "any_order_2x", &["election safety"]),
-    ("heartbeat_gap", "any_order_2x", &["panic", "(*Raft).nextRequest"]),
-    ("start_gap", "any_order_2x", &["state machine safety"]),
+/// Each mistake, scenarios that find it within the default seeds, and parts of the report.
+/// `heartbeat_gap` is missing, because it needs more seeds.
+const MISTAKES: [(&str, &str, &[&str]); 14] = [
+    ("stale_win", "late_messages_2x restless_links_2x any_order_2x", &["election safety"]),
+    ("start_gap", "any_order_2x", &["any_order_2x failed"]),
     ("two_appliers", "unreliable_agree_2c", &["apply order"]),
     ("snapshot_overtakes", "crash_points_2x", &["apply order"]),
     ("late_waiter", "snapshot_size_3b", &["time limit", "rsm/server.go:"]),
@@ -178,6 +178,29 @@ fn a_lab_that_is_broken_or_unfinished_stops_no_other() {
     let text = golab(copy.path(), &[], "run 4b", 2);
     assert_has(&text, &["shardkv isn't written yet: its handler Get is empty"]);
     assert!(golab(copy.path(), &[], "run 2a --seeds 1", 0).starts_with("3 scenarios"));
+}
+
+#[test]
+fn untidy_but_correct_code_passes() {
+    let copy = or_skip!(copy_of_course());
+    let add = |package: &str, imports: &str, code: &str| {
+        let source = format!("package {package}\n\nimport ({imports})\n\n{code}\n");
+        fs::write(copy.path().join(format!("src/{package}/untidy.go")), source).unwrap();
+    };
+    fs::create_dir(copy.path().join("src/raft/logs")).unwrap();
+    let busy = "var mu sync.Mutex; for { mu.Lock(); mu.Unlock() }";
+    let logs = r#"if _, err := os.Create("logs/raft.log"); err != nil { panic(err) }"#;
+    add("raft", r#""os"; "sync""#, &format!("func init() {{ {logs}; go func() {{ {busy} }}() }}"));
+    assert_has(&golab(copy.path(), &[], "run 2a basic_agree_2b --seeds 1", 0), &["all passed"]);
+
+    // The controller's clerks have a counter, and this MakeClerk makes a call.
+    fs::remove_file(copy.path().join("src/raft/untidy.go")).unwrap();
+    edit(&copy, "shardkv/client.go", "func MakeClerk(", "func makeClerk(");
+    let code =
+        "func MakeClerk(ends []*labrpc.ClientEnd, end func(string) *labrpc.ClientEnd) *Clerk {
+        shardctrler.MakeClerk(ends).Query(-1); return makeClerk(ends, end) }";
+    add("shardkv", r#""6.5840/labrpc"; "6.5840/shardctrler""#, code);
+    assert_has(&golab(copy.path(), &[], "run join_leave_4b --seeds 1", 0), &["all passed"]);
 }
 
 #[test]

@@ -336,7 +336,7 @@ impl Testbed for ShardCluster {
 
     fn complete_report(&self, report: &mut Report) {
         let gids: Vec<Gid> = self.groups.keys().copied().collect();
-        if !gids.is_empty() {
+        if !gids.is_empty() && self.nodes.foreign.is_none() {
             self.moves.borrow().add_to(report, &gids, self.world().now());
         }
     }

@@ -61,7 +61,9 @@ impl Story {
         let clusters = testbed.simulation().clusters().iter();
         let clusters = clusters.map(|it| (it.name().to_string(), it.ids().collect())).collect();
         let subject = subject.cloned();
-        let key = subject.as_ref().and_then(|it| Some(it.what.split_once(": ")?.0.to_string()));
+        // An operation of the master, such as `Join { groups: … }`, has no key.
+        let key = subject.as_ref().and_then(|it| it.what.split_once(": "));
+        let key = key.map(|(key, _)| key.to_string()).filter(|key| !key.contains(" { "));
         let mut story = Self { clusters, calls, subject, key: None, shard: None, end };
         if let Some(key) = key {
             story.set_key(testbed, key);

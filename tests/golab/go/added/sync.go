@@ -26,4 +26,10 @@ func (rw *RWMutex) Lock() {
 func (rw *RWMutex) RLock() {
 	runtime.GolabPoint(sys.GetCallerPC())
 	rw.golabRLock()
+	runtime.GolabCountLocks(1)
+}
+
+func (rw *RWMutex) RUnlock() {
+	runtime.GolabCountLocks(-1)
+	rw.golabRUnlock()
 }

@@ -31,6 +31,8 @@ var (
 	handlers = map[string]reflect.Value{}
 	// isServing is false until the function that makes the server has returned.
 	isServing bool
+	// onSilentCall is called at the start of each call to silentNode.
+	onSilentCall func()
 )
 
 func init() {
@@ -71,6 +73,7 @@ func encode(value any) []byte {
 func call(node int, method string, args, reply any) bool {
 	switch node {
 	case silentNode:
+		onSilentCall()
 		select {}
 	case unknownNode:
 		time.Sleep(50 * time.Millisecond)

@@ -7,6 +7,7 @@
 package main
 
 import (
+	"math"
 	"runtime"
 	"syscall"
 	"time"
@@ -14,7 +15,14 @@ import (
 	"6.5840/labrpc"
 )
 
-const memoryLimit = 4 << 30
+const (
+	memoryLimit = 4 << 30
+	// The simulator's own limit is lower. This one ends a busy loop that outlives the simulator.
+	cpuSeconds = 150
+)
+
+// steps counts the events.
+var steps int
 
 // roles has the function that starts each kind of node. The files of the labs fill it.
 var roles = map[string]func(*boot){}
@@ -60,37 +68,57 @@ func onStacks(*record) {
 // getState is the GetState of the node's Raft, if it has one.
 var getState func() (int, bool)
 
-// status is the latest result of getState.
-var status struct {
-	term              int
-	isLeader, isAsked bool
+type state struct {
+	term     int
+	isLeader bool
 }
 
-// answerStatus reports the term and the role. GetState can block while a goroutine with the lock is
-// parked. Then the status stays as it was.
+var (
+	// status is the latest result of getState that can be trusted.
+	status  state
+	isAsked bool
+)
+
+// answerStatus reports the term and the role. GetState can block, for example while a goroutine
+// with the lock is parked. Then the status stays as it was.
 func answerStatus() {
 	if getState == nil {
 		return
 	}
-	if !status.isAsked {
-		status.isAsked = true
-		go func() {
-			status.term, status.isLeader = getState()
-			status.isAsked = false
-		}()
+	if !isAsked {
+		isAsked = true
+		go askForStatus()
 		runtime.GolabSettle(true)
 	}
 	answer("status", status.term, status.isLeader)
 }
 
+// askForStatus repeats a GetState that has blocked, until it has the same result twice. One call
+// could combine the role of one term with the number of the next.
+func askForStatus() {
+	earlier := state{term: math.MinInt}
+	for {
+		began := steps
+		var result state
+		result.term, result.isLeader = getState()
+		if steps == began || result == earlier {
+			status, isAsked = result, false
+			return
+		}
+		earlier = result
+	}
+}
+
 func main() {
 	// The garbage collector doesn't run during a step, so an endless loop could take all memory.
 	_ = syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryLimit, Max: memoryLimit})
+	_ = syscall.Setrlimit(syscall.RLIMIT_CPU, &syscall.Rlimit{Cur: cpuSeconds, Max: cpuSeconds})
 	events["boot"], events["stacks"], events["wake"] = onBoot, onStacks, func(*record) {}
 	answer("protocol", 1)
 	for {
 		event := readRecord()
 		name := event.text()
+		steps++
 		runtime.GolabBegin(int64(event.number()))
 		beforeEvent(name)
 		events[name](event)

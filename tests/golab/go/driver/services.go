@@ -30,20 +30,48 @@ func silentEnds() []*labrpc.ClientEnd {
 	return ends([]int{silentNode, silentNode, silentNode})
 }
 
-// probe reports the numbers and strings in the first two clerks of each lab.
+// probe reports each number and string in the first two clerks of each lab.
 func probe(*boot) {
 	for _, makeClerk := range clerkMakers {
-		var shown [2]string
-		for at := range shown {
-			clerk := reflect.Indirect(reflect.ValueOf(makeClerk(silentEnds())))
-			for field := range clerk.NumField() {
-				if it := clerk.Field(field); it.CanInt() || it.CanUint() || it.Kind() == reflect.String {
-					shown[at] += fmt.Sprintln(it)
-				}
-			}
+		var fields [2][]string
+		for at := range fields {
+			makeUnused(func() { fields[at] = plainFields(reflect.ValueOf(makeClerk(silentEnds())), 0) })
 		}
-		answer("clerks", shown[0], shown[1])
+		for at := range min(len(fields[0]), len(fields[1])) {
+			answer("field", fields[0][at], fields[1][at])
+		}
 	}
+}
+
+func plainFields(value reflect.Value, depth int) (fields []string) {
+	value = reflect.Indirect(value)
+	switch {
+	case !value.IsValid() || depth > 2:
+	case value.CanInt() || value.CanUint() || value.Kind() == reflect.String:
+		fields = append(fields, fmt.Sprint(value))
+	case value.Kind() == reflect.Struct:
+		for at := range value.NumField() {
+			fields = append(fields, plainFields(value.Field(at), depth+1)...)
+		}
+	}
+	return fields
+}
+
+// makeUnused waits until a clerk is made, or until its MakeClerk makes a call, which never returns.
+func makeUnused(makeClerk func()) {
+	made := make(chan struct{}, 1)
+	onSilentCall = func() {
+		select {
+		case made <- struct{}{}:
+		default:
+		}
+	}
+	signal := onSilentCall
+	go func() {
+		makeClerk()
+		signal()
+	}()
+	<-made
 }
 
 // skipClerks makes clerks that are never used. The course runs all clerks in one process, so a
@@ -51,7 +79,7 @@ func probe(*boot) {
 func skipClerks(start *boot) {
 	for range start.rest.number() {
 		for _, makeClerk := range clerkMakers {
-			makeClerk(silentEnds())
+			makeUnused(func() { makeClerk(silentEnds()) })
 		}
 	}
 }

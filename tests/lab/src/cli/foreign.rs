@@ -16,7 +16,7 @@ Start this program in the folder of your course repository. It changes none of y
 of a run determines every delay, lost message and crash, and the order of your goroutines. So any
 failure can be replayed exactly.
 
-To test a Raft in any other language, name its command first: golab --program 'python3 raft.py' run";
+To test a Raft in another language, name its command: golab --program 'python3 raft.py' run";
 
 pub fn is_foreign(catalogue: &Catalogue) -> bool {
     foreign_compiler(catalogue).is_some()
