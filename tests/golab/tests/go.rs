@@ -5,8 +5,8 @@ use std::env;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use support::or_skip;
+use std::process::{Command, Stdio};
+use support::{deadline, or_skip};
 use tempfile::TempDir;
 
 fn package() -> &'static Path {
@@ -218,6 +218,29 @@ fn a_wrong_folder_or_go_gets_one_sentence() {
     refusal(&course, &path, "go1.99 is unknown to golab");
     assert_has(&golab(empty.path(), &[], "--help", 0), &["Usage: golab", "determinism"]);
     assert_has(&golab(&course, &[], "run --graded", 2), &["only for solutions in Rust"]);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_busy_loop_ends_with_the_program() {
+    let temporary = tempfile::tempdir().unwrap();
+    let is_ours = |it: &PathBuf| it.starts_with(temporary.path());
+    let processes = || {
+        let all = fs::read_dir("/proc").unwrap().flatten();
+        all.filter(|it| fs::read_link(it.path().join("exe")).as_ref().is_ok_and(is_ours)).count()
+    };
+    let copy = or_skip!(copy_of_course());
+    let source = "package raft\n\nfunc init() {\n\tfor {\n\t}\n}\n";
+    fs::write(copy.path().join("src/raft/spin.go"), source).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_golab"));
+    command.current_dir(copy.path()).env("TMPDIR", temporary.path()).args(["run", "2a"]);
+    // The deadline is for the run, not for Go's first build.
+    golab(&or_skip!(course()), &[], "run initial_election_2a --seeds 1", 0);
+    let mut program = command.stdout(Stdio::null()).spawn().unwrap();
+    deadline::until(|| processes() > 0);
+    program.kill().unwrap();
+    program.wait().unwrap();
+    deadline::until(|| processes() == 0);
 }
 
 #[test]

@@ -15,11 +15,7 @@ import (
 	"6.5840/labrpc"
 )
 
-const (
-	memoryLimit = 4 << 30
-	// The simulator's own limit is lower. This one ends a busy loop that outlives the simulator.
-	cpuSeconds = 150
-)
+const memoryLimit = 4 << 30
 
 // steps counts the events.
 var steps int
@@ -112,7 +108,6 @@ func askForStatus() {
 func main() {
 	// The garbage collector doesn't run during a step, so an endless loop could take all memory.
 	_ = syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryLimit, Max: memoryLimit})
-	_ = syscall.Setrlimit(syscall.RLIMIT_CPU, &syscall.Rlimit{Cur: cpuSeconds, Max: cpuSeconds})
 	events["boot"], events["stacks"], events["wake"] = onBoot, onStacks, func(*record) {}
 	answer("protocol", 1)
 	for {
