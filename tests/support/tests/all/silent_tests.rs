@@ -177,7 +177,8 @@ fn targets() -> Vec<Value> {
 fn files_with(setting: &str, targets: &[Value]) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();
     // `.ci/run` asks for these by their name.
-    let is_slow = |target: &Value| setting == "test" && target["name"] == "slow";
+    let is_slow =
+        |target: &Value| setting == "test" && (target["name"] == "slow" || target["name"] == "go");
     for target in targets.iter().filter(|target| target[setting] == true || is_slow(target)) {
         let root = Path::new(target["src_path"].as_str().unwrap());
         add_tree(root, root.parent().unwrap(), &mut files);
