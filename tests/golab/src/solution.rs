@@ -111,7 +111,7 @@ impl Program {
             command.env("GOLAB_SEED", seed.to_string()).env("GOLAB_TIME", time.to_string());
             command.env("GOLAB_PARK_ONE_IN", schedule.park_one_in.to_string());
             command.env("GOLAB_MAY_STALL", u8::from(schedule.may_stall).to_string());
-            command.env("GODEBUG", GODEBUG);
+            command.env("GOLAB_SOURCES", self.sources()).env("GODEBUG", GODEBUG);
             command.env("GOMAXPROCS", "1").env("GOGC", "off").env("GOMEMLIMIT", "off");
             command.env("GOTRACEBACK", "single").env("TZ", "UTC");
         }

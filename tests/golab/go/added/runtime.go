@@ -38,9 +38,9 @@ var golab struct {
 	// While this is set, points neither park nor yield.
 	isCalm         bool
 	points, budget int
-	// The folder of Go's own sources.
-	goSources string
-	places    [1024]golabPlace
+	// The folder of the solution's packages.
+	sources string
+	places  [1024]golabPlace
 }
 
 // golabPlace is a lock or a channel operation in the code.
@@ -58,8 +58,7 @@ func init() {
 	golab.mayStall = golabNumber("GOLAB_MAY_STALL") == 1
 	golab.budget = golabPointsPerStep
 	faketime = int64(golabNumber("GOLAB_TIME"))
-	_, file, _, _ := Caller(0)
-	golab.goSources = file[:len(file)-len("runtime/golab.go")]
+	golab.sources = gogetenv("GOLAB_SOURCES") + "/"
 	// Most goroutines encode a message, for which a smaller stack would have to grow.
 	startingStackSize = 16 << 10
 	golab.isOn = true
@@ -127,7 +126,7 @@ func golabPlaceOf(pc uintptr) *golabPlace {
 	place := &golab.places[at]
 	if place.pc != pc {
 		file, _ := funcline(findfunc(pc), pc-1)
-		*place = golabPlace{pc: pc, isSolution: !golabHasPrefix(file, golab.goSources)}
+		*place = golabPlace{pc: pc, isSolution: golabHasPrefix(file, golab.sources)}
 		for at := range len(file) {
 			if golabHasPrefix(file[at:], "/labgob/") || golabHasPrefix(file[at:], "/golab_driver/") {
 				place.isSolution = false
