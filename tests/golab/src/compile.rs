@@ -130,7 +130,7 @@ fn supported_versions() -> String {
 fn change_go(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
     let output = run(go(course).args(["env", "GOROOT", "GOVERSION"]))?;
     let text = String::from_utf8_lossy(&output.stdout);
-    let (Some((root, version)), true) = (text.split_once('\n'), output.status.success()) else {
+    let Some((root, version)) = text.split_once('\n').filter(|_| output.status.success()) else {
         return Err(format!("`go env` failed: {}", String::from_utf8_lossy(&output.stderr).trim()));
     };
     let version = version.trim();

@@ -221,7 +221,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-pub fn show_string(bytes: &[u8]) -> String {
+fn show_string(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_STRING)]);
     if bytes.len() > MAX_STRING {
         format!("{text:?}<{} bytes>", bytes.len())

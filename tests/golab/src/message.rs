@@ -37,7 +37,7 @@ impl Wire for Message {
     }
 }
 
-/// Returns a name such as `Raft.AppendEntries` without its service, unless that isn't Raft.
+/// Drops the prefix `Raft.` from a method's name.
 fn short(method: &str) -> &str {
     method.strip_prefix("Raft.").unwrap_or(method)
 }

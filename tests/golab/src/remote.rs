@@ -19,7 +19,7 @@ use std::time::Duration;
 pub type Cx<'a> = Context<'a, Message>;
 
 /// The version of the protocol.
-pub const VERSION: u32 = 1;
+const VERSION: u32 = 1;
 
 /// The clocks of all nodes begin near the start of 2026. In nanoseconds since 1970.
 pub const EPOCH: u64 = 1_767_225_600_000_000_000;
