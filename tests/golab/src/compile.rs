@@ -169,8 +169,6 @@ fn change_labrpc(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
         return Err(restore(&file, "method ClientEnd.Call"));
     }
     overlay.put(file, &source.replace(CALL, " *ClientEnd) golabUnusedCall("))?;
-    let for_linux = include_str!("../go/added/labrpc_linux.go");
-    overlay.put(course.sources.join("labrpc/golab_linux.go"), for_linux)?;
     overlay.put(course.sources.join("labrpc/golab.go"), include_str!("../go/added/labrpc.go"))
 }
 

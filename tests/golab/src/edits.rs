@@ -19,7 +19,10 @@ use Edit::{Append, Replace};
 const POINT: &str = " GolabPoint(sys.GetCallerPC());";
 
 /// The files that are added, by their paths in Go's sources.
-pub const ADDED: [(&str, &str); 3] = [
+pub const ADDED: [(&str, &str); 5] = [
+    // Files start in the order of their names, and `rand.go` sets the reader that this replaces.
+    ("crypto/rand/with_golab.go", include_str!("../go/added/rand.go")),
+    ("syscall/golab_linux.go", include_str!("../go/added/syscall.go")),
     ("runtime/golab.go", include_str!("../go/added/runtime.go")),
     ("sync/golab.go", include_str!("../go/added/sync.go")),
     ("time/golab.go", include_str!("../go/added/time.go")),

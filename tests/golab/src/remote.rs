@@ -102,7 +102,9 @@ impl Remote {
             Ok(child) => remote.child = Some(Rc::new(RefCell::new(child))),
             Err(why) => remote.run.fail(Failure::new(NoProgress::Script, why)),
         }
-        if let (Some(child), true) = (&remote.child, remote.run.is_traced) {
+        if remote.run.is_traced
+            && let Some(child) = &remote.child
+        {
             remote.run.children.borrow_mut().insert(cx.me, Rc::clone(child));
         }
         disk::recover(cx.disk);

@@ -8,11 +8,12 @@ use crate::remote::EPOCH;
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{self, Command};
 use std::sync::OnceLock;
 use tempfile::TempDir;
 
-/// Each process seeds `math/rand` in its own way, because the course's servers share one generator.
+/// Keeps the size of new stacks fixed, and turns off preemption. `math/rand` gets the process's seed
+/// and ignores `rand.Seed`, because the course's servers share one generator and never draw the same.
 const GODEBUG: &str = "adaptivestackstart=0,asyncpreemptoff=1,randautoseed=1,randseednop=1";
 
 pub enum Source {
@@ -109,6 +110,7 @@ impl Program {
         command.args(&self.arguments).current_dir(folder);
         if self.is_go() {
             command.env("GOLAB_SEED", seed.to_string()).env("GOLAB_TIME", time.to_string());
+            command.env("GOLAB_PARENT", process::id().to_string());
             command.env("GOLAB_PARK_ONE_IN", schedule.park_one_in.to_string());
             command.env("GOLAB_MAY_STALL", u8::from(schedule.may_stall).to_string());
             command.env("GOLAB_SOURCES", self.sources()).env("GODEBUG", GODEBUG);

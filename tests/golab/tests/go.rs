@@ -5,7 +5,7 @@ use std::env;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use support::{deadline, or_skip};
 use tempfile::TempDir;
 
@@ -56,11 +56,14 @@ fn path_with(folder: &Path) -> String {
     format!("{}:{}", folder.display(), env::var("PATH").unwrap())
 }
 
+fn write_script(file: &Path, script: &str) {
+    fs::write(file, format!("#!/bin/sh\n{script}\n")).unwrap();
+    fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
+}
+
 /// Writes a script with the name `go`, and returns a `PATH` on which it comes first.
 fn fake_go(folder: &TempDir, script: &str) -> String {
-    let file = folder.path().join("go");
-    fs::write(&file, format!("#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\n")).unwrap();
-    fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
+    write_script(&folder.path().join("go"), &format!("PATH=${{PATH#*:}}\n{script}"));
     path_with(folder.path())
 }
 
@@ -223,24 +226,31 @@ fn a_wrong_folder_or_go_gets_one_sentence() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_busy_loop_ends_with_the_program() {
-    let temporary = tempfile::tempdir().unwrap();
-    let is_ours = |it: &PathBuf| it.starts_with(temporary.path());
-    let processes = || {
-        let all = fs::read_dir("/proc").unwrap().flatten();
-        all.filter(|it| fs::read_link(it.path().join("exe")).as_ref().is_ok_and(is_ours)).count()
-    };
     let copy = or_skip!(copy_of_course());
-    let source = "package raft\n\nfunc init() {\n\tfor {\n\t}\n}\n";
+    let source = "package raft\n\nimport \"syscall\"\n\nfunc init() {
+        if _, isLate := syscall.Getenv(\"LATE\"); isLate { syscall.Kill(syscall.Getppid(), 9) }
+        for {\n}\n}\n";
     fs::write(copy.path().join("src/raft/spin.go"), source).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_golab"));
-    command.current_dir(copy.path()).env("TMPDIR", temporary.path()).args(["run", "2a"]);
-    // The deadline is for the run, not for Go's first build.
-    golab(&or_skip!(course()), &[], "run initial_election_2a --seeds 1", 0);
-    let mut program = command.stdout(Stdio::null()).spawn().unwrap();
-    deadline::until(|| processes() > 0);
-    program.kill().unwrap();
-    program.wait().unwrap();
-    deadline::until(|| processes() == 0);
+    // Replaces the compiled program with the script `node`.
+    let script = r#"
+        go "$@" || exit
+        for word; do
+            if [ "$before" = -o ]; then mv "$word" "$word.real" && cp ../node "$word"; fi
+            before=$word
+        done"#;
+    let path = fake_go(&copy, script);
+    let kill_early = "kill -9 $PPID; while [ -e /proc/$PPID ]; do sleep 0.1; done";
+    for start in [kill_early, "export LATE=1"] {
+        let pid = copy.path().join("pid");
+        let node = format!("echo $$ >'{}'; {start}; exec \"$0.real\"", pid.display());
+        write_script(&copy.path().join("node"), &node);
+        let mut command = Command::new(env!("CARGO_BIN_EXE_golab"));
+        command.current_dir(copy.path()).env("PATH", &path).env("TMPDIR", copy.path());
+        let output = command.args(["replay", "re_election_2a", "--seed", "0"]).output().unwrap();
+        assert_eq!(output.status.code(), None, "{output:?}");
+        let program = format!("/proc/{}/exe", fs::read_to_string(pid).unwrap().trim());
+        deadline::until(|| fs::read_link(&program).is_err());
+    }
 }
 
 #[test]

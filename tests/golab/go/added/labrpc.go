@@ -2,11 +2,6 @@
 
 package labrpc
 
-import (
-	cryptorand "crypto/rand"
-	"math/rand"
-)
-
 // GolabCall makes a call to the node with this number.
 var GolabCall func(node int, method string, args, reply interface{}) bool
 
@@ -17,18 +12,4 @@ func GolabEnd(node int) *ClientEnd {
 
 func (e *ClientEnd) Call(method string, args, reply interface{}) bool {
 	return GolabCall(e.endname.(int), method, args, reply)
-}
-
-type golabReader struct{}
-
-func (golabReader) Read(bytes []byte) (int, error) {
-	for at := range bytes {
-		bytes[at] = byte(rand.Uint32())
-	}
-	return len(bytes), nil
-}
-
-// All packages of a solution import this one, so they start later.
-func init() {
-	cryptorand.Reader = golabReader{}
 }

@@ -52,19 +52,20 @@ type golabPlace struct {
 
 // This runs before the solution's packages start, which may seed their generators with the time.
 func init() {
-	golab.seed = golabNumber("GOLAB_SEED")
+	golab.seed = GolabNumber("GOLAB_SEED")
 	golab.random = golab.seed
-	golab.parkOneIn = golabNumber("GOLAB_PARK_ONE_IN")
-	golab.mayStall = golabNumber("GOLAB_MAY_STALL") == 1
+	golab.parkOneIn = GolabNumber("GOLAB_PARK_ONE_IN")
+	golab.mayStall = GolabNumber("GOLAB_MAY_STALL") == 1
 	golab.budget = golabPointsPerStep
-	faketime = int64(golabNumber("GOLAB_TIME"))
+	faketime = int64(GolabNumber("GOLAB_TIME"))
 	golab.sources = gogetenv("GOLAB_SOURCES") + "/"
 	// Most goroutines encode a message, for which a smaller stack would have to grow.
 	startingStackSize = 16 << 10
 	golab.isOn = true
 }
 
-func golabNumber(variable string) (number uint64) {
+// GolabNumber returns the number in an environment variable.
+func GolabNumber(variable string) (number uint64) {
 	for _, digit := range gogetenv(variable) {
 		number = 10*number + uint64(digit-'0')
 	}
