@@ -3,6 +3,7 @@
 use crate::id::NodeId;
 use crate::rng::Rng;
 use std::collections::BTreeMap;
+use std::mem;
 use std::time::Duration;
 
 /// How long the labs' network takes at most to notice that a running handler can't reply.
@@ -44,9 +45,9 @@ impl<M> Calls<M> {
         &mut self,
         broken: &dyn Fn(NodeId, NodeId) -> bool,
     ) -> BTreeMap<u64, (NodeId, NodeId)> {
-        let mut taken = self.open.clone();
-        taken.retain(|_, (caller, callee)| broken(*caller, *callee));
-        self.open.retain(|call, _| !taken.contains_key(call));
+        let all = mem::take(&mut self.open).into_iter();
+        let taken;
+        (taken, self.open) = all.partition(|(_, (caller, callee))| broken(*caller, *callee));
         taken
     }
 }
