@@ -4,7 +4,7 @@
 //! | user | what it needs |
 //! |---|---|
 //! | `playground` | [`clients`], to drive clients without a script |
-//! | `golab` | [`Foreign`] |
+//! | `golab` | [`Foreign`], [`note_at_end`] |
 //! | `lab` | [`has_stopped`], [`read_printed_with`] |
 //! | `scenarios` | [`add_note`], [`names`], [`run_and_examine`], [`UNDECIDED`], [`will_stop`], [`reference`](mod@reference), and the methods in `gateway_cluster/changes.rs` |
 //! | `scenarios`, with the feature `lab2` | `ManualCluster` |
@@ -20,7 +20,7 @@ pub use crate::story::names;
 use crate::node::AnyMessage;
 use crate::simulation::Simulation;
 use crate::simulation::progress::ProgressCounter;
-use labrpc::{Codec, Record, Wire};
+use labrpc::{Codec, Event, Record, Wire};
 use raft::Index;
 use std::any::Any;
 
@@ -38,6 +38,19 @@ impl Foreign {
     /// Hides the type of a message.
     pub fn message(message: impl Wire + 'static) -> AnyMessage {
         AnyMessage::new(message)
+    }
+}
+
+/// Adds a note after the last record, unless the trace or the detail is empty.
+pub fn note_at_end(trace: &mut Vec<Record>, what: &str, detail: String) {
+    if let Some(last) = trace.last()
+        && !detail.is_empty()
+    {
+        trace.push(Record {
+            event: Event::Note { what: what.into(), detail },
+            node: None,
+            ..*last
+        });
     }
 }
 

@@ -1,5 +1,6 @@
 //! Runs one scenario with one seed, and reports the result.
 
+use crate::internal::note_at_end;
 use crate::monitor::Durability;
 use crate::panics::{catch_panic, catch_panic_with_calls};
 use crate::property::{FailureKind, Skipped, Unsafe};
@@ -373,9 +374,6 @@ fn run_boxed<C: Testbed>(
     if let Some(script) = &started {
         let testbed = script.cluster();
         let checked = ThreadTime::now();
-        if let Some(reason) = script.skipped() {
-            report.events.insert(reason, 1);
-        }
         outcome = match outcome {
             Ok(()) => testbed.check_histories().and_then(|()| testbed.simulation().check_views()),
             Err(failure) => Err(explain(&*testbed, failure)),
@@ -394,6 +392,10 @@ fn run_boxed<C: Testbed>(
         summarize(&mut report, testbed.simulation());
         report.outcome = outcome.map_err(|failure| failure.or_at(testbed.simulation().world()));
         testbed.complete_report(&mut report);
+        if let Some((reason, facts)) = script.skipped() {
+            report.events.insert(reason, 1);
+            note_at_end(&mut report.trace, "skipped", facts);
+        }
     } else {
         report.outcome = outcome;
     }

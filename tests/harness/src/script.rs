@@ -17,7 +17,7 @@ use crate::{Failure, Outcome};
 use labrpc::{HeldMessage, Network, NodeId, Plan, Rng, SimTime, World};
 use raft::Status;
 use std::any::Any;
-use std::cell::{Cell, Ref, RefCell, RefMut};
+use std::cell::{Ref, RefCell, RefMut};
 use std::future::Future;
 use std::ops::Range;
 use std::pin::Pin;
@@ -31,7 +31,7 @@ use std::time::Duration;
 pub struct Script<C> {
     testbed: Rc<RefCell<C>>,
     executor: Executor,
-    skipped: Rc<Cell<Option<&'static str>>>,
+    skipped: Rc<RefCell<Option<(&'static str, String)>>>,
 }
 
 impl<C> Clone for Script<C> {
@@ -132,18 +132,21 @@ impl<C: Testbed> Script<C> {
     }
 
     pub(crate) fn note_skipped(&self, reason: Skipped) {
-        self.skipped.set(Some(reason.name()));
+        self.skipped.replace(Some((reason.name(), String::new())));
     }
 
     /// Notes why the script has ended if that is a reason to skip the run, or returns the failure.
     pub(crate) fn skip(&self, failure: Failure) -> Outcome {
-        let reason = Skipped::NAMES.iter().find(|it| **it == failure.property);
-        self.skipped.set(Some(reason.ok_or(failure)?));
+        let Some(reason) = Skipped::NAMES.iter().find(|it| **it == failure.property) else {
+            return Err(failure);
+        };
+        self.skipped.replace(Some((reason, failure.facts)));
         Ok(())
     }
 
-    pub(crate) fn skipped(&self) -> Option<&'static str> {
-        self.skipped.get()
+    /// Returns the reason for skipping the run, and its facts if there are any.
+    pub(crate) fn skipped(&self) -> Option<(&'static str, String)> {
+        self.skipped.borrow().clone()
     }
 
     // ---- time and tasks ----------------------------------------------------------------------
