@@ -21,7 +21,7 @@ use crate::run::Testbed;
 use crate::script::ServerId;
 use crate::{Outcome, ensure, fail};
 use labrpc::{CrashPoint, HeldMessage, Kind, Network, Process};
-use raft::{Config, Status, Term};
+use raft::{Config, LogId, Status, Term};
 use receipt::Receiver;
 use std::rc::Rc;
 use std::time::Duration;
@@ -364,6 +364,22 @@ impl ManualCluster {
         Ok(())
     }
 
+    /// Returns enough round trips to go back one entry at a time, and then to send one entry at a
+    /// time. A Raft in Go may first wait for a call that was held back, until that call fails.
+    fn most_round_trips(&self, last: LogId) -> u64 {
+        4 * last.index.get() + if self.lab.is_opaque() { 80 } else { 20 }
+    }
+
+    /// Returns whether a follower has a leader's last entry.
+    fn has_entry(&mut self, follower: usize, last: LogId) -> Outcome<bool> {
+        if self.lab.is_opaque() && self.status(follower).last != last {
+            // Its status may show the entry only when it has applied it.
+            self.let_react(follower)?;
+            return Ok(self.status(follower).commit >= last.index);
+        }
+        Ok(self.status(follower).last == last)
+    }
+
     /// Lets a leader copy its log to a follower. Proposes a command first, unless the log ends with
     /// an entry of the leader's term. Returns false if the leader is deposed.
     fn try_replicate(&mut self, leader: usize, follower: usize) -> Outcome<bool> {
@@ -372,15 +388,14 @@ impl ManualCluster {
             self.propose(leader, 1)?;
         }
         let last = self.status(leader).last;
-        // Enough to go back one entry at a time, and then to send one entry at a time.
-        let most = 4 * last.index.get() + 20;
+        let most = self.most_round_trips(last);
         self.skip_backlog(leader, follower);
         for _ in 0..most {
             self.round_trip(leader, follower)?;
             if !self.status(leader).is_leader {
                 return Ok(false);
             }
-            if self.status(follower).last == last {
+            if self.has_entry(follower, last)? {
                 return Ok(true);
             }
         }
@@ -401,7 +416,7 @@ impl ManualCluster {
         }
         let last = self.status(leader).last;
         // The followers have the entries, but the leader may have missed the replies.
-        for _ in 0..4 * last.index.get() + 20 {
+        for _ in 0..self.most_round_trips(last) {
             let status = self.status(leader);
             if status.commit == last.index || !status.is_leader {
                 return Ok(status.is_leader);

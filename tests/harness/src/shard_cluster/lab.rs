@@ -42,7 +42,8 @@ impl ShardLab {
         self.cluster().setup.shards
     }
 
-    /// Returns whether the solution is in Go, and has the course's codec. Added in version 0.8.0.
+    /// Returns whether the solution is in Go, so that only the course's rules apply.
+    /// Added in version 0.8.0.
     pub fn is_opaque(&self) -> bool {
         self.cluster().nodes.foreign.is_some()
     }

@@ -1,11 +1,12 @@
 //! `lab list`: lists scenarios.
 
 use super::arguments::{Numbering, ReadMode, choose};
+use super::foreign::is_foreign;
 use super::text::{WIDTH, count, wrap};
 use super::toolkit::{Console, Stop, WELL};
 use clap::Args;
 use scenarios::catalogue::{Case, Catalogue, about_part};
-use scenarios::internal::{default_part, foreign_compiler};
+use scenarios::internal::default_part;
 use scenarios::points;
 use serde::Serialize;
 use std::fmt::Write;
@@ -49,7 +50,7 @@ pub fn list(
         writeln!(console.out, "[\n{}\n]", objects.join(",\n"))?;
         return Ok(WELL);
     }
-    let is_graded = foreign_compiler(&catalogue).is_none();
+    let is_graded = !is_foreign(&catalogue);
     let heading = |case: &Case| (case.scenario.part, about_part(default_part(case)));
     for part in cases.chunk_by(|a, b| heading(a) == heading(b)) {
         let (name, title) = heading(part[0]);

@@ -91,6 +91,8 @@ fn check_state_size(lab: &RaftLab) -> Outcome {
 async fn install(lab: RaftLab, absence: Absence) -> Outcome {
     require_snapshots(&lab)?;
     let n = lab.servers();
+    // A Raft in Go has the course's time limit, which leaves no room for more agreements.
+    let has_long_round = absence != Absence::None && !lab.is_opaque();
     lab.one_random(n, Retry::Yes).await?;
     let mut leader = lab.check_one_leader().await?;
     for round in 0..30_u64 {
@@ -109,7 +111,7 @@ async fn install(lab: RaftLab, absence: Absence) -> Outcome {
         for _ in 0..5 + lab.below(10) {
             lab.start(sender, &lab.random_command());
         }
-        if absence != Absence::None && round == LONG_ROUND {
+        if has_long_round && round == LONG_ROUND {
             agree_on(&lab, MAX_ENTRIES, n - 1).await?;
         }
         lab.one_random(if absence == Absence::None { n } else { n - 1 }, Retry::Yes).await?;
@@ -123,7 +125,7 @@ async fn install(lab: RaftLab, absence: Absence) -> Outcome {
             leader = lab.check_one_leader().await?;
         }
     }
-    if absence == Absence::None {
+    if !has_long_round {
         return Ok(());
     }
     // The Go suite doesn't check whether a server got a snapshot.

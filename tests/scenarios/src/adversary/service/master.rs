@@ -61,7 +61,7 @@ impl Service for Master {
                     holders.clone_from(&config.shards);
                 }
                 ensure!(
-                    config.holders == holders,
+                    config.holders == holders || lab.is_opaque(),
                     Unsafe::Holders,
                     "the holders must be {holders:?}, the last groups that served, in {config:?}"
                 );

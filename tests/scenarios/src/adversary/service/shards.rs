@@ -83,6 +83,10 @@ async fn change(lab: ShardLab, admin: Admin, shard: Shard, mut rng: Rng) -> Outc
     if rng.chance(1, 2) {
         gids.retain(|it| Some(*it) == owner);
     }
+    if lab.is_opaque() {
+        // The course doesn't say what becomes of the data if all groups leave.
+        gids.retain(|it| *it != Gid::new(FIRST_GID));
+    }
     let left = lab.ask(admin, Op::Leave { gids: gids.clone() }).await;
     lab.sleep_ms(rng.below(600)).await;
     // Another operator may have removed the other groups.

@@ -222,6 +222,8 @@ pub(super) async fn phase_restarts_4x(lab: ShardLab) -> Outcome {
                 lab.leave(admin, &[AWAY]).await?;
                 format!("g{AWAY} left")
             }
+            // The course doesn't say what becomes of the data if all groups leave.
+            _ if lab.is_opaque() => return Ok(()),
             _ => {
                 lab.leave(admin, &[HOME]).await?;
                 restart_all(&lab).await?;

@@ -27,7 +27,10 @@ pub(super) async fn snapshot_phases_4x(lab: ShardLab) -> Outcome {
     let admin = start_groups(&lab, &[AWAY, HOME], 1).await?;
     for source in [Source::Restart, Source::Install] {
         for phase in [Phase::Leaving, Phase::Awaited, Phase::Parked] {
-            lead_in_phase(&lab, admin, source, phase).await?;
+            // The course doesn't say what becomes of the data if all groups leave.
+            if phase != Phase::Parked || !lab.is_opaque() {
+                lead_in_phase(&lab, admin, source, phase).await?;
+            }
         }
     }
     Ok(())
