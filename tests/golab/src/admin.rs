@@ -40,7 +40,7 @@ impl Admin {
     }
 
     fn handle(&mut self, cx: &mut Cx<'_>, answers: &[Record]) {
-        for answer in answers {
+        for answer in answers.iter().filter(|it| it.name == "result") {
             if answer.fields.is_empty() {
                 self.ask(cx, &Op::Query { num: None });
             } else if let Err(failure) = self.on_config(cx.me, answer) {
@@ -56,7 +56,8 @@ impl Admin {
                 "got a configuration with a negative number or an unknown server",
             )
         };
-        let config = self.controller().learn(config_of(answer).map_err(invalid)?)?;
+        let config = config_of(answer).map_err(invalid)?;
+        self.controller().learn(&config)?;
         let has_changed = self.controller().changes.remove(&me).is_some();
         self.reply =
             Some(if has_changed { Reply::Made(config.num) } else { Reply::Config(config) });

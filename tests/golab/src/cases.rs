@@ -5,13 +5,14 @@ use crate::raft_server::Server;
 use crate::run::{Trial, foreign};
 use crate::services::GoLab;
 use crate::solution::{Program, Schedule, Solution, Source};
+use harness::internal::note_at_end;
 use harness::node::{Cx, Node};
 use harness::property::{FailureKind, NoProgress, Skipped};
 use harness::raft_cluster::Setup;
 use harness::run::{Options, Report};
 use harness::scenario::Scenario;
 use harness::{ENDLESS, Failure};
-use labrpc::{Event, NodeId, Record};
+use labrpc::NodeId;
 use raft::Freedom;
 use scenarios::catalogue::Case;
 use scenarios::internal::{is_go_name_in_year, labs_2_to_4, part_in_year};
@@ -22,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The scenarios that need what the course doesn't ask for.
-const UNFAIR: [&str; 15] = [
+const UNFAIR: [&str; 16] = [
     // A cluster of one server.
     "single_server_2x",
     // Our chapter's timeouts, and its rules for timers and for traffic.
@@ -42,6 +43,8 @@ const UNFAIR: [&str; 15] = [
     "pipelined_2x",
     // A field of our configurations.
     "holders_4ax",
+    // Data that survives while no group has joined.
+    "exchange_4x",
 ];
 
 /// The scenarios that measure time or traffic. Their network is as fast as the course's, and no
@@ -176,10 +179,7 @@ fn run(case: &Case, solution: &'static Solution, seed: u64, options: &Options) -
             Report { cpu: second.cpu, ..report }
         };
     };
-    if let Some(last) = second.trace.last() {
-        let event = Event::Note { what: "would fail".into(), detail: failure.to_string() };
-        second.trace.push(Record { event, node: None, ..*last });
-    }
+    note_at_end(&mut second.trace, "would fail", failure.to_string());
     second.events = [(Skipped::Repeats.name(), 1)].into();
     second
 }
@@ -234,4 +234,18 @@ fn run_once(
         failure.facts += &trial.waiting.take();
     }
     report
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lists_name_scenarios() {
+        let (kv, store) = (foreign().kv::<GoLab>(), foreign().store::<GoLab>());
+        let labs = labs_2_to_4(foreign().raft(boot_raft, || None), kv, store);
+        for name in [&UNFAIR[..], &MEASURED, &STEERED, &STALLED].concat() {
+            assert!(labs.cases().iter().any(|case| case.name() == name), "{name}");
+        }
+    }
 }

@@ -1,4 +1,6 @@
 //! The process of one life of a node. It runs only between an event and its answers.
+//!
+//! The facts of its failures begin with a verb, because the caller adds the node's name.
 
 use crate::record::Record;
 use crate::stacks;
@@ -88,7 +90,7 @@ impl Write for Connection {
     }
 }
 
-/// Returns the failure of a program that doesn't keep to the protocol. The facts lack a subject.
+/// Returns the failure of a program that doesn't keep to the protocol.
 pub fn broken_protocol(why: impl Display) -> Failure {
     Failure::new("protocol", format!("breaks the protocol: {why}"))
 }
@@ -138,7 +140,7 @@ impl Child {
         Ok(answers)
     }
 
-    /// Ends the process, and says what it has done wrong. The facts lack their subject.
+    /// Ends the process, and says what it has done wrong.
     fn explain(&mut self, error: &io::Error) -> Failure {
         if error.kind() == ErrorKind::InvalidData {
             return broken_protocol(error);

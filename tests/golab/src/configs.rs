@@ -27,18 +27,16 @@ fn gids(op: &Op) -> Vec<Gid> {
 }
 
 impl Controller {
-    /// Adds the reply to a query. Returns it with the `holders` that the course doesn't have.
-    pub fn learn(&mut self, config: Config) -> Outcome<Config> {
+    /// Adds the reply to a query. Fails if an earlier reply differs.
+    pub fn learn(&mut self, config: &Config) -> Outcome {
         let known = self.known.entry(config.num).or_insert_with(|| config.clone());
         ensure!(
-            *known == config,
+            known == config,
             Unsafe::SameOnAllServers,
             "got {config:?}, but an earlier query got {known:?}. Likely cause: the assignment of \
              shards depends on the order of a map, or configurations share a map"
         );
-        let mut earlier = self.known.range(..=config.num).rev().map(|(_, it)| it);
-        let served = earlier.find(|it| !it.groups.is_empty()).unwrap_or(&config);
-        Ok(Config { holders: served.shards.clone(), ..config })
+        Ok(())
     }
 
     /// Answers a change for which the course has no rule, as our chapter does. Returns `None` if

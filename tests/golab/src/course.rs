@@ -171,7 +171,7 @@ fn read_package(folder: &Path) -> String {
 
 fn without_comments(source: &str) -> String {
     let (mut code, mut rest) = (String::new(), source);
-    while let Some(start) = ["//", "/*"].iter().filter_map(|it| rest.find(it)).min() {
+    while let Some(start) = rest.as_bytes().windows(2).position(|it| it == b"//" || it == b"/*") {
         code += &rest[..start];
         let end = if rest[start..].starts_with("//") { "\n" } else { "*/" };
         rest = rest[start..].split_once(end).map_or("", |(_, after)| after);

@@ -229,3 +229,42 @@ fn show_string(bytes: &[u8]) -> String {
         format!("{text:?}")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What Go 1.26 writes for the value that the first test shows.
+    const ARGS: &[u8] =
+        b"L\x7f\x03\x01\x01\x04Args\x01\xff\x80\x00\x01\x06\x01\x04Term\x01\x04\x00\
+        \x01\x02Ok\x01\x02\x00\x01\x07Entries\x01\xff\x84\x00\x01\x06Groups\x01\xff\x88\x00\x01\x04\
+        Data\x01\n\x00\x01\x04Note\x01\x0c\x00\x00\x00\x1b\xff\x83\x02\x01\x01\x0c[]main.Entry\x01\
+        \xff\x84\x00\x01\xff\x82\x00\x00(\xff\x81\x03\x01\x01\x05Entry\x01\xff\x82\x00\x01\x02\x01\
+        \x04Term\x01\x04\x00\x01\x07Command\x01\x10\x00\x00\x00!\xff\x87\x04\x01\x01\x10map[int][]\
+        string\x01\xff\x88\x00\x01\x04\x01\xff\x86\x00\x00\x0c\xff\x85\x02\x01\x02\xff\x86\x00\x01\
+        \x0c\x00\x00P\xff\x80\x01\xfe\x02W\x02\x04\x01\x02\x01\x03int\x04\x03\x00\xff\xca\x00\x01\
+        \x02\x01\x06string\x0c\x03\x00\x01x\x00\x01\x04\x01\x07main.Op\xff\x89\x03\x01\x01\x02Op\
+        \x01\xff\x8a\x00\x01\x02\x01\x03Key\x01\x0c\x00\x01\x03Seq\x01\x06\x00\x00\x00\x1a\xff\x8a\
+        \x07\x01\x02k\n\x01\x07\x00\x00\x01\x04\x00\x01\x01\x02\x01\x01a\x01\x03\x01\x02\x03\x00";
+
+    #[test]
+    fn a_value_has_its_fields_and_commands() {
+        let expected = "{Term:-300 Ok:false Entries:[{Term:1 Command:101} {Term:1 Command:\"x\"} \
+                        {Term:2 Command:{Key:\"k\\n\" Seq:7}} {Term:2 Command:nil}] \
+                        Groups:map[1:[\"a\"]] Data:<3 bytes> Note:\"\"}";
+        assert_eq!(show(ARGS).as_deref(), Some(expected));
+        assert_eq!(commands_from_end(ARGS).collect::<Vec<_>>(), [&b"x"[..], b"101"]);
+    }
+
+    #[test]
+    fn damaged_bytes_cause_no_panic() {
+        for at in 0..ARGS.len() {
+            assert_eq!(show(&ARGS[..at]), None);
+            for byte in 0..=u8::MAX {
+                let damaged = [&ARGS[..at], &[byte], &ARGS[at + 1..]].concat();
+                assert!(show(&damaged).is_none_or(|it| it.len() < 10_000));
+                assert!(commands_from_end(&damaged).count() <= 2);
+            }
+        }
+    }
+}

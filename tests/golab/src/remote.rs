@@ -13,6 +13,7 @@ use labrpc::{Context, Instant, NodeId};
 use raft::Term;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::mem;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -62,8 +63,12 @@ pub struct Remote {
     incoming: BTreeMap<u64, Incoming>,
     /// The nodes that the program may call. `None` if configurations name them.
     callees: Option<Vec<NodeId>>,
+    /// The first server of the node's cluster.
+    cluster: NodeId,
     pub term: Term,
     pub is_leader: bool,
+    /// Whether the process was told that another server has a later term.
+    is_outdated: bool,
 }
 
 /// The fields of the event `boot`.
@@ -94,6 +99,8 @@ impl Remote {
             callees: (boot.role == "raft").then(|| boot.peers.to_vec()),
             term: Term::default(),
             is_leader: false,
+            is_outdated: false,
+            cluster: if boot.peers.contains(&cx.me) { boot.peers[0] } else { cx.me },
             run,
         };
         let trial = &remote.run.trial;
@@ -119,13 +126,28 @@ impl Remote {
 
     /// Sends an event. Returns the answers that only the role understands.
     pub fn step(&mut self, cx: &mut Cx<'_>, event: &Record) -> Vec<Record> {
-        self.try_step(cx, event).unwrap_or_else(|failure| {
-            self.fail(cx.me, failure);
-            Vec::new()
-        })
+        let mut answers = Vec::new();
+        for event in self.news_of_terms().iter().chain([event]) {
+            match self.try_step(cx, event) {
+                Ok(more) => answers.extend(more),
+                Err(failure) => self.fail(cx.me, failure),
+            }
+        }
+        answers
     }
 
-    /// Ends the process and the run. The facts of the failure lack their subject.
+    /// Returns the event that tells Go's scheduler whether the server is outdated, if that is new.
+    fn news_of_terms(&mut self) -> Option<Record> {
+        let trial = &self.run.trial;
+        if self.steps == 0 || trial.schedule.park_one_in == 0 || !trial.program.is_go() {
+            return None;
+        }
+        let is_outdated = self.run.terms.borrow().get(&self.cluster) > Some(&self.term);
+        let was_outdated = mem::replace(&mut self.is_outdated, is_outdated);
+        (is_outdated != was_outdated).then(|| Record::new("outdated").with(is_outdated))
+    }
+
+    /// Ends the process and the run. It puts the node's name before the facts.
     pub fn fail(&mut self, me: NodeId, failure: Failure) {
         self.run.fail(Failure { facts: format!("{me} {}", failure.facts), ..failure });
         self.run.children.borrow_mut().remove(&me);
@@ -187,7 +209,7 @@ impl Remote {
             "save" => {
                 disk::save(cx.disk, answer.bytes(0)?, answer.bytes(1).ok());
                 // The Raft's role looks for commands in the state.
-                return Ok(self.callees.is_none());
+                return Ok(false);
             }
             "status" => {
                 // A solution may begin in term -1.
@@ -197,6 +219,9 @@ impl Remote {
                     cx.note("became leader", format_args!("{term}"));
                 }
                 (self.term, self.is_leader) = (term, is_leader);
+                let mut terms = self.run.terms.borrow_mut();
+                let latest = terms.entry(self.cluster).or_default();
+                *latest = term.max(*latest);
             }
             "done" if answer.fields.is_empty() => self.timer = None,
             "done" => {

@@ -13,6 +13,7 @@ use harness::node::{AnyMessage, Node};
 use harness::simulation::{Simulation, StepObserver};
 use harness::{Failure, Outcome};
 use labrpc::{Calls, Network, NodeId, World};
+use raft::Term;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -47,6 +48,8 @@ pub struct Run {
     pub configs: RefCell<Configs>,
     /// The calls whose request has arrived, or that have failed.
     pub spent_calls: RefCell<BTreeSet<u64>>,
+    /// The latest term of each cluster, by its first server.
+    pub terms: RefCell<BTreeMap<NodeId, Term>>,
     /// The number of processes that were started.
     pub processes: Cell<u64>,
     /// The processes of the nodes that are up, if the run is traced.
@@ -105,6 +108,7 @@ fn prepare(simulation: &mut Simulation) {
         commands: RefCell::default(),
         configs: RefCell::default(),
         spent_calls: RefCell::default(),
+        terms: RefCell::default(),
         processes: Cell::new(0),
         children: RefCell::default(),
         failure: RefCell::default(),

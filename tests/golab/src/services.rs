@@ -49,7 +49,7 @@ impl Service {
     }
 
     fn handle(&mut self, me: NodeId, answers: &[Record]) {
-        for answer in answers {
+        for answer in answers.iter().filter(|it| it.name == "result") {
             match answer.parse(0) {
                 Ok(value) => self.result = Some(value),
                 Err(why) => self.remote.fail(me, broken_protocol(why)),

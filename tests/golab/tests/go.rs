@@ -34,6 +34,25 @@ fn edit(folder: &TempDir, file: &str, old: &str, new: &str) {
     fs::write(file, source.replace(old, new)).unwrap();
 }
 
+/// Changes the text of each file of a package.
+fn edit_package(folder: &TempDir, package: &str, change: impl Fn(String) -> String) {
+    for entry in fs::read_dir(folder.path().join("src").join(package)).unwrap() {
+        let file = entry.unwrap().path();
+        fs::write(&file, change(fs::read_to_string(&file).unwrap())).unwrap();
+    }
+}
+
+fn add(folder: &TempDir, file: &str, source: &str) {
+    let file = folder.path().join("src").join(file);
+    fs::create_dir_all(file.parent().unwrap()).unwrap();
+    fs::write(file, source).unwrap();
+}
+
+fn rename(folder: &TempDir, old: &str, new: &str) {
+    let sources = folder.path().join("src");
+    fs::rename(sources.join(old), sources.join(new)).unwrap();
+}
+
 /// Runs the program, checks its exit status, and returns its errors and its output.
 fn golab(folder: &Path, variables: &[(&str, &str)], arguments: &str, status: i32) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_golab"));
@@ -84,12 +103,12 @@ fn the_correct_services_pass() {
 }
 
 /// Each mistake, scenarios that find it within the default seeds, and parts of the report.
-/// `heartbeat_gap` is missing, because it needs more seeds.
-const MISTAKES: [(&str, &str, &[&str]); 14] = [
+const MISTAKES: [(&str, &str, &[&str]); 15] = [
     ("stale_win", "late_messages_2x restless_links_2x any_order_2x", &["election safety"]),
     ("start_gap", "any_order_2x", &["any_order_2x failed"]),
     ("two_appliers", "unreliable_agree_2c", &["apply order"]),
     ("snapshot_overtakes", "crash_points_2x", &["apply order"]),
+    ("heartbeat_gap", "persist2_2c", &["persist2_2c failed"]),
     ("late_waiter", "snapshot_size_3b", &["time limit", "rsm/server.go:"]),
     ("forgets_vote", "double_vote_2x", &["election safety", "RequestVote {Term:1 "]),
     ("two_saves", "snapshot_crashes_3x", &["linearizability"]),
@@ -157,8 +176,7 @@ fn the_manual_quotes_real_output() {
 #[test]
 fn the_year_names_the_parts() {
     let copy = or_skip!(copy_of_course());
-    fs::write(copy.path().join("src/raft/lab_test.go"), "package raft // TestInitialElection3A")
-        .unwrap();
+    add(&copy, "raft/lab_test.go", "package raft // TestInitialElection3A");
     // The program also finds the repository from one of its folders.
     let folder = copy.path().join("src/raft");
     let text = golab(&folder, &[], "run 3a TestBasicAgree3B --seeds 1", 0);
@@ -171,11 +189,99 @@ fn the_year_names_the_parts() {
 }
 
 #[test]
+fn the_layout_of_2020_has_no_module_and_no_snapshots() {
+    let copy = or_skip!(copy_of_course());
+    rename(&copy, "go.mod", "unused");
+    rename(&copy, "shardctrler", "shardmaster");
+    add(&copy, "raft/config.go", "package raft");
+    for package in ["codec", "labrpc", "raft", "rsm", "shardmaster"] {
+        // Without a module, only this constraint allows the newer features of the language.
+        edit_package(&copy, package, |it| format!("//go:build go1.24\n\n{it}"));
+        edit_package(&copy, package, |it| it.replace("6.5840/", "../"));
+    }
+    edit_package(&copy, "raft", |it| it.replace("Save(", "SaveStateAndSnapshot("));
+    let text = golab(copy.path(), &[], "run persist1_2c minimal_again_4a --seeds 1", 0);
+    assert_has(&text, &["2 scenarios, 2 runs: all passed"]);
+    assert_has(&golab(copy.path(), &[], "run 2d", 2), &["2020 has no tests of Raft's snapshots"]);
+}
+
+#[test]
+fn the_layout_of_2022_asks_before_it_installs_a_snapshot() {
+    let copy = or_skip!(copy_of_course());
+    let config = "package raft
+
+        func (rf *Raft) ingestSnap() { rf.CondInstallSnapshot(0, 0, nil) }
+
+        func (rf *Raft) CondInstallSnapshot(int, int, []byte) bool { panic(\"asked\") }";
+    add(&copy, "raft/config.go", config);
+    assert_has(
+        &golab(copy.path(), &[], "run snapshot_install_2d --seeds 1", 1),
+        &["panics: asked"],
+    );
+}
+
+#[test]
+fn the_layout_of_2025_needs_no_module_from_the_network() {
+    let copy = or_skip!(copy_of_course());
+    let missing = "import _ \"example.invalid/checker\"";
+    add(&copy, "tester1/config.go", &format!("package tester\n{missing}"));
+    add(&copy, "raft/server.go", &format!("package raft\n{missing}\ntype rfsrv struct{{}}"));
+    rename(&copy, "raft/persister.go", "tester1/persister.go");
+    edit(&copy, "tester1/persister.go", "package raft", "package tester");
+    let apply = fs::read_to_string(copy.path().join("src/raft/apply.go")).unwrap();
+    let message = &apply[apply.find("type ApplyMsg").unwrap()..=apply.find('}').unwrap()];
+    add(&copy, "raftapi/raftapi.go", &format!("package raftapi\n{message}"));
+    edit(&copy, "raft/apply.go", message, "");
+    let types = r#"package raft
+        import ("6.5840/raftapi"; "6.5840/tester1")
+        type (ApplyMsg = raftapi.ApplyMsg; Persister = tester.Persister)
+        func init() { tester.Annotate("tag", "title", "details") }"#;
+    add(&copy, "raft/types.go", types);
+    rename(&copy, "raft", "raft1");
+    let text = golab(copy.path(), &[], "replay TestPersist13C --seed 0", 0);
+    assert_has(&text, &["persist1_3c", "printed: tag: title: details"]);
+    assert_has(&golab(copy.path(), &[], "run kvraft", 2), &["since 2025, golab tests only Raft"]);
+}
+
+#[test]
+fn a_slow_raft_has_only_the_work_of_the_course() {
+    let copy = or_skip!(copy_of_course());
+    // Entries travel only with heartbeats.
+    edit(&copy, "raft/raft.go", "peer != rf.me && !rf.progress[peer].isBusy", "peer < 0");
+    edit(&copy, "raft/raft.go", "= 100 * time.Millisecond", "= 350 * time.Millisecond");
+    edit(&copy, "raft/raft.go", "= 300 * time.Millisecond", "= 1500 * time.Millisecond");
+    golab(copy.path(), &[], "run snapshot_install_crash_2d --seeds 1", 0);
+}
+
+#[test]
+fn a_lock_that_is_a_channel_leaves_time_for_progress() {
+    let copy = or_skip!(copy_of_course());
+    edit(&copy, "raft/raft.go", "mu        sync.Mutex", "mu        token");
+    edit(&copy, "raft/raft.go", "votedFor: noVote}", "votedFor: noVote, mu: make(token, 1)}");
+    let token = "package raft
+        type token chan bool
+        func (t token) Lock() { t <- true }
+        func (t token) Unlock() { <-t }";
+    add(&copy, "raft/token.go", token);
+    golab(copy.path(), &[], "run late_messages_2x restless_links_2x --seeds 3", 0);
+    // While `Start` waits for a stalled goroutine, the server's clock must not race.
+    let text = golab(copy.path(), &[], "replay restless_links_2x --seed 0 --until 1", 0);
+    assert!(text.contains(" RequestVote {Term:1 ") && !text.contains("{Term:4 "), "{text}");
+}
+
+#[test]
+fn a_store_always_keeps_one_group() {
+    let copy = or_skip!(copy_of_course());
+    edit(&copy, "shardctrler/server.go", "c.Shards = [NShards]int{}", "panic(\"no group\")");
+    golab(copy.path(), &[], "run snapshot_phases_4x phase_restarts_4x --seeds 1", 0);
+}
+
+#[test]
 fn a_lab_that_is_broken_or_unfinished_stops_no_other() {
     let copy = or_skip!(copy_of_course());
     edit(&copy, "kvraft/server.go", "package kvraft", "package kvraft\n\nimport \"os\"");
     let empty = "package shardkv\n\nfunc (kv *ShardKV) Get(args *A, reply *R) {\n\t// To do.\n}\n";
-    fs::write(copy.path().join("src/shardkv/server.go"), empty).unwrap();
+    add(&copy, "shardkv/server.go", empty);
     let text = golab(copy.path(), &[], "run 3a", 2);
     assert_has(&text, &["kvraft doesn't compile:", "kvraft/server.go:", "\"os\" imported and not"]);
     let text = golab(copy.path(), &[], "run 4b", 2);
@@ -188,7 +294,7 @@ fn untidy_but_correct_code_passes() {
     let copy = or_skip!(copy_of_course());
     let add = |package: &str, imports: &str, code: &str| {
         let source = format!("package {package}\n\nimport ({imports})\n\n{code}\n");
-        fs::write(copy.path().join(format!("src/{package}/untidy.go")), source).unwrap();
+        add(&copy, &format!("{package}/untidy.go"), &source);
     };
     fs::create_dir(copy.path().join("src/raft/logs")).unwrap();
     let busy = "var mu sync.Mutex; for { mu.Lock(); mu.Unlock() }";
@@ -230,7 +336,7 @@ fn a_busy_loop_ends_with_the_program() {
     let source = "package raft\n\nimport \"syscall\"\n\nfunc init() {
         if _, isLate := syscall.Getenv(\"LATE\"); isLate { syscall.Kill(syscall.Getppid(), 9) }
         for {\n}\n}\n";
-    fs::write(copy.path().join("src/raft/spin.go"), source).unwrap();
+    add(&copy, "raft/spin.go", source);
     // Replaces the compiled program with the script `node`.
     let script = r#"
         go "$@" || exit

@@ -10,8 +10,12 @@ import "unsafe"
 const (
 	// A parked goroutine sleeps for up to this many nanoseconds.
 	golabLongestPark = 25e6
+	// While a server is outdated, one Lock in this many parks its goroutine first.
+	golabParkOneInWhileOutdated = 3
 	// A stall is a park that is long enough for an election. Only one goroutine stalls at a time.
 	golabLongestStall = 1000e6
+	// A stall ends early if GetState has been blocked for this long.
+	golabLongestBlock = 2 * golabLongestPark
 	// A step with this many points has a busy loop, which then sleeps so that time can pass.
 	golabPointsPerStep = 2000
 	// The same for the step after such a step.
@@ -31,8 +35,12 @@ var golab struct {
 	// One point in this many parks its goroutine. None does if it is 0.
 	parkOneIn uint64
 	mayStall  bool
+	// Whether another server has a later term.
+	isOutdated bool
 	// The time at which the latest stall ends.
 	stallEnd int64
+	// The time since which GetState is blocked, or 0.
+	blockedSince int64
 	// The number of mutexes that are locked.
 	locked int
 	// While this is set, points neither park nor yield.
@@ -48,6 +56,8 @@ type golabPlace struct {
 	pc         uintptr
 	isSolution bool
 	visits     uint64
+	// Whether a stall at this place has stopped the whole server.
+	holdsLock bool
 }
 
 // This runs before the solution's packages start, which may seed their generators with the time.
@@ -150,13 +160,42 @@ func GolabPoint(pc uintptr) {
 	// With a lock, a stall would stop the whole server. Rare places, such as that of winning an
 	// election, get about as many stalls as those that run all the time.
 	canStall := golab.mayStall && !golab.isCalm && golab.locked <= 0 && faketime > golab.stallEnd
-	if canStall && golabRandom()%min(1+place.visits, 200) == 0 {
-		duration := int64(1 + golabRandom()%golabLongestStall)
-		golab.stallEnd = faketime + duration
-		timeSleep(duration)
-		return
+	if canStall && !place.holdsLock && golabRandom()%min(1+place.visits, 200) == 0 {
+		golabStall(place)
+	} else {
+		GolabInterrupt()
 	}
-	GolabInterrupt()
+}
+
+// golabStall sleeps for long, unless the goroutine turns out to hold a channel that serves as a lock.
+func golabStall(place *golabPlace) {
+	golab.stallEnd = faketime + int64(1+golabRandom()%golabLongestStall)
+	for faketime < golab.stallEnd {
+		if golab.blockedSince > 0 && faketime-golab.blockedSince >= golabLongestBlock {
+			place.holdsLock, golab.stallEnd = true, faketime
+			return
+		}
+		timeSleep(min(golab.stallEnd-faketime, golabLongestBlock))
+	}
+}
+
+// GolabSetBlocked says after each step whether GetState is blocked.
+func GolabSetBlocked(isBlocked bool) {
+	if !isBlocked {
+		golab.blockedSince = 0
+	} else if golab.blockedSince == 0 {
+		golab.blockedSince = faketime
+	}
+}
+
+// GolabLockPoint is called before each lock. An outdated server parks here more often. It doesn't at
+// channel operations, because a channel may be its lock, and the whole server would stand still.
+func GolabLockPoint(pc uintptr) {
+	isGap := golab.isOutdated && !golab.isCalm && golab.locked <= 0 && golabPlaceOf(pc) != nil
+	if isGap && golabRandom()%golabParkOneInWhileOutdated == 0 {
+		timeSleep(int64(1 + golabRandom()%golabLongestPark))
+	}
+	GolabPoint(pc)
 }
 
 // GolabCountLocks is called with 1 after each Lock, and with -1 for each Unlock.
@@ -167,6 +206,12 @@ func GolabCountLocks(change int) {
 // GolabIsStalled reports whether a goroutine is in a stall.
 func GolabIsStalled() bool {
 	return faketime < golab.stallEnd
+}
+
+// GolabSetOutdated says whether another server has a later term. Most races need the term to change
+// between two critical sections, and a delay of such a server costs its cluster nothing.
+func GolabSetOutdated(isOutdated bool) {
+	golab.isOutdated = isOutdated
 }
 
 // GolabInterrupt may let other goroutines run first, or park this one while other events arrive.

@@ -8,7 +8,7 @@ import (
 )
 
 func (m *Mutex) Lock() {
-	runtime.GolabPoint(sys.GetCallerPC())
+	runtime.GolabLockPoint(sys.GetCallerPC())
 	m.golabLock()
 	runtime.GolabCountLocks(1)
 }
@@ -19,12 +19,12 @@ func (m *Mutex) Unlock() {
 }
 
 func (rw *RWMutex) Lock() {
-	runtime.GolabPoint(sys.GetCallerPC())
+	runtime.GolabLockPoint(sys.GetCallerPC())
 	rw.golabLock()
 }
 
 func (rw *RWMutex) RLock() {
-	runtime.GolabPoint(sys.GetCallerPC())
+	runtime.GolabLockPoint(sys.GetCallerPC())
 	rw.golabRLock()
 	runtime.GolabCountLocks(1)
 }

@@ -86,6 +86,7 @@ func answerStatus() {
 		go askForStatus()
 		runtime.GolabSettle(true)
 	}
+	runtime.GolabSetBlocked(isAsked)
 	answer("status", status.term, status.isLeader)
 }
 
@@ -109,6 +110,7 @@ func main() {
 	// The garbage collector doesn't run during a step, so an endless loop could take all memory.
 	_ = syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryLimit, Max: memoryLimit})
 	events["boot"], events["stacks"], events["wake"] = onBoot, onStacks, func(*record) {}
+	events["outdated"] = func(event *record) { runtime.GolabSetOutdated(event.text() == "true") }
 	answer("protocol", 1)
 	for {
 		event := readRecord()
