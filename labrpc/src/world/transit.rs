@@ -424,12 +424,15 @@ impl<P: Process> World<P> {
             if self.links.are_ordered {
                 self.reconnect(id, peer);
             }
-            self.record(EventCode::Lost, Some(id), peer.index() as u64, 0, || Event::Lost { peer });
+            let code = peer.index() as u64;
             if self.calls.is_some()
                 && let Ok(failure) = (self.codec.decode)(&flight.bytes)
             {
+                // To the caller, this is a timeout: no message arrives, and no connection breaks.
+                self.record(EventCode::Lost, Some(id), code, 0, || Event::Wake);
                 self.run_step(id, |process, cx| process.on_message(cx, peer, failure));
             } else {
+                self.record(EventCode::Lost, Some(id), code, 0, || Event::Lost { peer });
                 self.run_step(id, |process, cx| process.on_lost(cx, peer));
             }
             return;
