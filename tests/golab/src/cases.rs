@@ -222,8 +222,11 @@ fn run_once(
     let mut report = trial.during(|| case.run(seed, options));
     report.cpu += trial.cpu.get();
     // A script that picks a service's leader counts on the timeouts of our Raft.
-    let has_lost_election = |it: &Failure| it.property == NoProgress::Election.name();
-    if lab != Lab::Raft && report.outcome.as_ref().is_err_and(has_lost_election) {
+    if let Err(failure) = &report.outcome
+        && lab != Lab::Raft
+        && failure.property == NoProgress::Election.name()
+    {
+        note_at_end(&mut report.trace, "skipped", failure.facts.clone());
         report.outcome = Ok(());
         report.events.insert(Skipped::NotReached.name(), 1);
     }

@@ -118,17 +118,22 @@ impl Child {
         Ok(Self { process, input, printed, taken: 0, buffer: Vec::new(), sources: sources.into() })
     }
 
+    /// Adds a record that has no answer. It leaves with the next event.
+    pub fn tell(&mut self, record: &Record) {
+        record.write(0, &mut self.buffer);
+    }
+
     /// Sends an event, and returns the answers. The last one is `done`.
     pub fn step(&mut self, time: u64, event: &Record) -> Outcome<Vec<Record>> {
         self.exchange(time, event).map_err(|error| self.explain(&error))
     }
 
     fn exchange(&mut self, time: u64, event: &Record) -> io::Result<Vec<Record>> {
-        self.buffer.clear();
         event.write(time, &mut self.buffer);
         let connection = self.input.get_mut();
         (connection.cpu, connection.idle_looks) = (None, 0);
         connection.write_all(&self.buffer)?;
+        self.buffer.clear();
         let mut answers: Vec<Record> = Vec::new();
         while answers.last().is_none_or(|it| it.name != "done") {
             if answers.len() == MAX_ANSWERS {
@@ -151,7 +156,7 @@ impl Child {
             // Go answers this signal with its stacks.
             let _ = kill_process(Pid::from_child(&self.process), Signal::QUIT);
         }
-        let status = self.wait_briefly();
+        let status = self.wait_for_end();
         let printed = self.read_printed(0);
         if hangs && self.input.get_ref().idle_looks > MAX_IDLE_LOOKS {
             let facts = "doesn't answer, and uses no CPU time: it waits for something outside the \
@@ -170,9 +175,9 @@ impl Child {
         }
     }
 
-    /// Gives the process two seconds to end, and describes how it has ended.
-    fn wait_briefly(&mut self) -> String {
-        for _ in 0..200 {
+    /// Gives the process half a minute to end, and describes how it has ended.
+    fn wait_for_end(&mut self) -> String {
+        for _ in 0..3_000 {
             if let Ok(Some(status)) = self.process.try_wait() {
                 return status.to_string();
             }

@@ -103,9 +103,11 @@ impl Course {
             Lab::Controller => "Join",
         };
         let source = read_package(&self.sources.join(package));
+        // A solution may have other handlers, and leave that of the skeleton empty.
+        let is_called = source.contains(&format!(".{handler}\"")) || !source.contains(".Call(");
         if source.is_empty() {
             Some(format!("there is no package {package}"))
-        } else if are_empty(&source, handler) == Some(true) {
+        } else if is_called && are_empty(&source, handler) == Some(true) {
             Some(format!("{package} isn't written yet: its handler {handler} is empty"))
         } else {
             None
@@ -143,11 +145,14 @@ fn year_of(sources: &Path, config: &str) -> u16 {
     }
 }
 
-/// Returns the Go files in a folder, in alphabetical order.
+/// Returns the files in a folder that Go doesn't ignore, in alphabetical order.
 pub fn go_files(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     files.retain(|file| file.extension().is_some_and(|it| it == "go"));
+    files.retain(|file| {
+        !file.file_name().unwrap_or_default().to_string_lossy().starts_with(['_', '.'])
+    });
     files.sort();
     files
 }
@@ -171,13 +176,28 @@ fn read_package(folder: &Path) -> String {
 
 fn without_comments(source: &str) -> String {
     let (mut code, mut rest) = (String::new(), source);
-    while let Some(start) = rest.as_bytes().windows(2).position(|it| it == b"//" || it == b"/*") {
-        code += &rest[..start];
-        let end = if rest[start..].starts_with("//") { "\n" } else { "*/" };
-        rest = rest[start..].split_once(end).map_or("", |(_, after)| after);
-        code.push('\n');
+    while let Some(first) = rest.chars().next() {
+        if rest.starts_with("//") || rest.starts_with("/*") {
+            let end = if rest.starts_with("//") { "\n" } else { "*/" };
+            rest = rest[2..].split_once(end).map_or("", |(_, after)| after);
+            code.push('\n');
+        } else {
+            let is_quote = matches!(first, '"' | '\'' | '`');
+            let length = if is_quote { literal_length(rest.as_bytes()) } else { first.len_utf8() };
+            code += &rest[..length];
+            rest = &rest[length..];
+        }
     }
-    code + rest
+    code
+}
+
+/// Returns the length of the string or character at the start, with its quotes.
+fn literal_length(source: &[u8]) -> usize {
+    let (quote, mut at) = (source[0], 1);
+    while at < source.len() && source[at] != quote {
+        at += if source[at] == b'\\' && quote != b'`' { 2 } else { 1 };
+    }
+    source.len().min(at + 1)
 }
 
 fn import_prefix(source: &str) -> Option<String> {
@@ -214,5 +234,8 @@ mod tests {
         assert_eq!(check(other), Some(false));
         assert_eq!(check(&format!("{empty}{other}")), Some(false));
         assert_eq!(check(&format!("/*{empty}*/")), None);
+        for literal in [r#""logs/*.log""#, r#""\"/*é""#, r#"'"'"#, r"`\`"] {
+            assert_eq!(check(&format!("const c = {literal}{empty}")), Some(true), "{literal}");
+        }
     }
 }

@@ -83,6 +83,7 @@ pub const EDITED: [(&str, &[Edit]); 10] = [
         "sync/mutex.go",
         &[
             Replace("func (m *Mutex) Lock()", "func (m *Mutex) golabLock()"),
+            Replace("func (m *Mutex) TryLock()", "func (m *Mutex) golabTryLock()"),
             Replace("func (m *Mutex) Unlock()", "func (m *Mutex) golabUnlock()"),
         ],
     ),
@@ -91,6 +92,8 @@ pub const EDITED: [(&str, &[Edit]); 10] = [
         &[
             Replace("func (rw *RWMutex) Lock()", "func (rw *RWMutex) golabLock()"),
             Replace("func (rw *RWMutex) RLock()", "func (rw *RWMutex) golabRLock()"),
+            Replace("func (rw *RWMutex) TryLock()", "func (rw *RWMutex) golabTryLock()"),
+            Replace("func (rw *RWMutex) TryRLock()", "func (rw *RWMutex) golabTryRLock()"),
             Replace("func (rw *RWMutex) RUnlock()", "func (rw *RWMutex) golabRUnlock()"),
         ],
     ),

@@ -4,6 +4,7 @@ use crate::cases::cases;
 use crate::course::{Course, Lab};
 use crate::solution::{Solution, Source};
 use lab::cli::{BAD_USE, Console, main_with};
+use scenarios::catalogue::Case;
 use scenarios::internal::{default_part, foreign_catalogue};
 use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal};
@@ -62,10 +63,13 @@ fn run(mut words: Vec<OsString>, console: &mut Console<'_>) -> Result<u8, String
         let solution = SOLUTION.get().expect("it is set before its cases");
         solution.program(Lab::of_part(default_part(case))).map(drop)
     });
-    // A user who has named scenarios that exist doesn't ask for the others.
+    // A user who has named one part or scenario doesn't ask for the others.
     let named = words.iter().skip(1).take_while(|it| !it.to_string_lossy().starts_with('-'));
     let named: Vec<_> = named.map(|it| it.to_string_lossy()).collect();
-    if !wants_help && named.last().is_none_or(|it| catalogue.resolve(&[it]).is_err()) {
+    let selected = named.last().and_then(|it| catalogue.resolve(&[it]).ok());
+    let is_one_part =
+        |cases: &[&Case]| cases.iter().all(|it| it.scenario.part == cases[0].scenario.part);
+    if !wants_help && !selected.is_some_and(|it| is_one_part(&it.cases)) {
         for obstacle in obstacles {
             console.say(format_args!("Left out: {obstacle}."));
         }

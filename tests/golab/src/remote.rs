@@ -13,7 +13,6 @@ use labrpc::{Context, Instant, NodeId};
 use raft::Term;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::mem;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -67,7 +66,7 @@ pub struct Remote {
     cluster: NodeId,
     pub term: Term,
     pub is_leader: bool,
-    /// Whether the process was told that another server has a later term.
+    /// Whether the process was told that a later term than its own has had a leader.
     is_outdated: bool,
 }
 
@@ -86,8 +85,8 @@ impl Remote {
     pub fn boot(cx: &mut Cx<'_>, boot: Boot<'_>) -> (Self, Vec<Record>) {
         let (run, seed) = (Run::current(), cx.rng.next_u64());
         let number = run.processes.replace(run.processes.get() + 1);
-        // Many solutions seed a generator with the time.
-        let origin = EPOCH + cx.rng.below(1_000_000);
+        // Many solutions make seeds and IDs from the time, so no two clocks show the same microsecond.
+        let origin = EPOCH + cx.rng.below(10_000) + 20_000 * number;
         let mut remote = Self {
             child: None,
             origin,
@@ -126,25 +125,21 @@ impl Remote {
 
     /// Sends an event. Returns the answers that only the role understands.
     pub fn step(&mut self, cx: &mut Cx<'_>, event: &Record) -> Vec<Record> {
-        let mut answers = Vec::new();
-        for event in self.news_of_terms().iter().chain([event]) {
-            match self.try_step(cx, event) {
-                Ok(more) => answers.extend(more),
-                Err(failure) => self.fail(cx.me, failure),
-            }
-        }
-        answers
+        self.try_step(cx, event).unwrap_or_else(|failure| {
+            self.fail(cx.me, failure);
+            Vec::new()
+        })
     }
 
-    /// Returns the event that tells Go's scheduler whether the server is outdated, if that is new.
-    fn news_of_terms(&mut self) -> Option<Record> {
+    /// Tells Go's scheduler whether the server is outdated, if that has changed.
+    fn tell_terms(&mut self, child: &mut Child) {
         let trial = &self.run.trial;
-        if self.steps == 0 || trial.schedule.park_one_in == 0 || !trial.program.is_go() {
-            return None;
+        let is_outdated = self.run.led_terms.borrow().get(&self.cluster) > Some(&self.term);
+        let is_parked = trial.schedule.park_one_in > 0 && trial.program.is_go();
+        if is_parked && is_outdated != self.is_outdated {
+            self.is_outdated = is_outdated;
+            child.tell(&Record::new("outdated").with(is_outdated));
         }
-        let is_outdated = self.run.terms.borrow().get(&self.cluster) > Some(&self.term);
-        let was_outdated = mem::replace(&mut self.is_outdated, is_outdated);
-        (is_outdated != was_outdated).then(|| Record::new("outdated").with(is_outdated))
     }
 
     /// Ends the process and the run. It puts the node's name before the facts.
@@ -173,6 +168,7 @@ impl Remote {
                 return Err(Failure::new(NoProgress::TimeLimit, facts));
             }
         }
+        self.tell_terms(&mut child);
         let answers = child.step(self.origin + cx.now.as_nanos(), event);
         if self.run.is_traced {
             let printed = child.take_printed();
@@ -217,11 +213,11 @@ impl Remote {
                 let is_leader = answer.parse(1)?;
                 if is_leader && !(self.is_leader && self.term == term) {
                     cx.note("became leader", format_args!("{term}"));
+                    let mut terms = self.run.led_terms.borrow_mut();
+                    let latest = terms.entry(self.cluster).or_default();
+                    *latest = term.max(*latest);
                 }
                 (self.term, self.is_leader) = (term, is_leader);
-                let mut terms = self.run.terms.borrow_mut();
-                let latest = terms.entry(self.cluster).or_default();
-                *latest = term.max(*latest);
             }
             "done" if answer.fields.is_empty() => self.timer = None,
             "done" => {

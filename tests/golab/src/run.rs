@@ -48,8 +48,8 @@ pub struct Run {
     pub configs: RefCell<Configs>,
     /// The calls whose request has arrived, or that have failed.
     pub spent_calls: RefCell<BTreeSet<u64>>,
-    /// The latest term of each cluster, by its first server.
-    pub terms: RefCell<BTreeMap<NodeId, Term>>,
+    /// The latest term that has had a leader, by the first server of each cluster.
+    pub led_terms: RefCell<BTreeMap<NodeId, Term>>,
     /// The number of processes that were started.
     pub processes: Cell<u64>,
     /// The processes of the nodes that are up, if the run is traced.
@@ -108,7 +108,7 @@ fn prepare(simulation: &mut Simulation) {
         commands: RefCell::default(),
         configs: RefCell::default(),
         spent_calls: RefCell::default(),
-        terms: RefCell::default(),
+        led_terms: RefCell::default(),
         processes: Cell::new(0),
         children: RefCell::default(),
         failure: RefCell::default(),

@@ -59,8 +59,7 @@ impl Solution {
                 let path = compile(course, lab, &self.scratch)?;
                 let course = Some(course.clone());
                 let program = Program { path, arguments: Vec::new(), course, counts_clerks: false };
-                let counts_clerks = lab != Lab::Raft
-                    && program.has_counter(program.working_folder(lab, &self.scratch)?.path())?;
+                let counts_clerks = lab != Lab::Raft && program.probe_clerks(lab, &self.scratch)?;
                 Ok(Program { counts_clerks, ..program })
             }
             Source::Command(words) => {
@@ -121,22 +120,33 @@ impl Program {
             .map_err(|it| format!("cannot start {}: {it}", self.path.display()))
     }
 
-    /// Returns whether a field of the first clerk is the same in each process, and differs from
-    /// that of the second clerk.
-    fn has_counter(&self, folder: &Path) -> Result<bool, String> {
-        let mut fields: Vec<Vec<Record>> = Vec::new();
+    /// Returns whether clerks get their IDs from a global counter. Fails if only requests do,
+    /// because no process could skip enough of them.
+    fn probe_clerks(&self, lab: Lab, scratch: &Path) -> Result<bool, String> {
+        let folder = self.working_folder(lab, scratch)?;
+        let mut processes: Vec<Vec<Record>> = Vec::new();
         for seed in 1..=4 {
             let time = EPOCH + 1_000 * seed;
             let boot = Record::new("boot").with("probe").with(seed).with(0).with("").with(0);
-            let mut child = self.start(folder, seed, time, Schedule::default())?;
+            let mut child = self.start(folder.path(), seed, time, Schedule::default())?;
             // The scenarios will report a failure.
-            fields.push(child.step(time, &boot.with("").with("")).unwrap_or_default());
+            processes.push(child.step(time, &boot.with("").with("")).unwrap_or_default());
         }
-        let is_counter = |(at, field): (usize, &Record)| {
-            let differs = field.name == "field" && field.bytes(0) != field.bytes(1);
-            differs && fields.iter().all(|other| other.get(at) == Some(field))
-        };
-        Ok(fields[0].iter().enumerate().any(is_counter))
+        // A counter differs between two clerks, and is the same in each process.
+        let mut counted = Vec::new();
+        for (at, pair) in processes[0].iter().enumerate() {
+            if pair.bytes(0) != pair.bytes(1) && processes.iter().all(|it| it.get(at) == Some(pair))
+            {
+                counted.push(pair.name.as_str());
+            }
+        }
+        if counted.contains(&"request") && !counted.contains(&"field") {
+            return Err("the requests of different clerks differ only by a global variable, such as \
+                        a counter. In golab, each clerk is a process of its own, so their IDs would \
+                        collide. Give each clerk an ID from nrand(), and send it with each request"
+                .to_string());
+        }
+        Ok(counted.contains(&"field"))
     }
 
     /// Creates a working folder in `parent`. It has the folders of the lab's package, without their

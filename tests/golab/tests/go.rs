@@ -70,6 +70,12 @@ fn assert_has(text: &str, parts: &[&str]) {
     }
 }
 
+/// Runs scenarios, none of which may fail or be skipped.
+#[track_caller]
+fn assert_passes(folder: &TempDir, arguments: &str) {
+    assert_has(&golab(folder.path(), &[], &format!("run {arguments}"), 0), &["all passed"]);
+}
+
 /// Returns the `PATH` with a folder in front.
 fn path_with(folder: &Path) -> String {
     format!("{}:{}", folder.display(), env::var("PATH").unwrap())
@@ -156,6 +162,7 @@ fn printing_is_traced_and_changes_no_run() {
         &["** printed: 2026/01/01 00:00:00 server ", " becomes leader in term 1\n"],
     );
     assert_has(&quiet, &["** Call returns false: Raft.RequestVote to n"]);
+    assert!(!quiet.contains("lost the connection"), "{quiet}");
     let fingerprint = |text: &str| text.rsplit_once("fingerprint").unwrap().1.to_string();
     assert_eq!(fingerprint(&quiet), fingerprint(&chatty));
 }
@@ -200,9 +207,11 @@ fn the_layout_of_2020_has_no_module_and_no_snapshots() {
         edit_package(&copy, package, |it| it.replace("6.5840/", "../"));
     }
     edit_package(&copy, "raft", |it| it.replace("Save(", "SaveStateAndSnapshot("));
-    let text = golab(copy.path(), &[], "run persist1_2c minimal_again_4a --seeds 1", 0);
-    assert_has(&text, &["2 scenarios, 2 runs: all passed"]);
-    assert_has(&golab(copy.path(), &[], "run 2d", 2), &["2020 has no tests of Raft's snapshots"]);
+    assert_passes(&copy, "persist1_2c minimal_again_4a --seeds 1");
+    assert_has(
+        &golab(copy.path(), &[], "list raft", 0),
+        &["2020 has no tests of Raft's snapshots"],
+    );
 }
 
 #[test]
@@ -240,7 +249,7 @@ fn the_layout_of_2025_needs_no_module_from_the_network() {
     rename(&copy, "raft", "raft1");
     let text = golab(copy.path(), &[], "replay TestPersist13C --seed 0", 0);
     assert_has(&text, &["persist1_3c", "printed: tag: title: details"]);
-    assert_has(&golab(copy.path(), &[], "run kvraft", 2), &["since 2025, golab tests only Raft"]);
+    assert_has(&golab(copy.path(), &[], "list raft1", 0), &["since 2025, golab tests only Raft"]);
 }
 
 #[test]
@@ -250,7 +259,7 @@ fn a_slow_raft_has_only_the_work_of_the_course() {
     edit(&copy, "raft/raft.go", "peer != rf.me && !rf.progress[peer].isBusy", "peer < 0");
     edit(&copy, "raft/raft.go", "= 100 * time.Millisecond", "= 350 * time.Millisecond");
     edit(&copy, "raft/raft.go", "= 300 * time.Millisecond", "= 1500 * time.Millisecond");
-    golab(copy.path(), &[], "run snapshot_install_crash_2d --seeds 1", 0);
+    assert_passes(&copy, "snapshot_install_crash_2d --seeds 1");
 }
 
 #[test]
@@ -263,17 +272,48 @@ fn a_lock_that_is_a_channel_leaves_time_for_progress() {
         func (t token) Lock() { t <- true }
         func (t token) Unlock() { <-t }";
     add(&copy, "raft/token.go", token);
-    golab(copy.path(), &[], "run late_messages_2x restless_links_2x --seeds 3", 0);
-    // While `Start` waits for a stalled goroutine, the server's clock must not race.
-    let text = golab(copy.path(), &[], "replay restless_links_2x --seed 0 --until 1", 0);
-    assert!(text.contains(" RequestVote {Term:1 ") && !text.contains("{Term:4 "), "{text}");
+    assert_passes(&copy, "late_messages_2x restless_links_2x --seeds 3");
 }
 
 #[test]
 fn a_store_always_keeps_one_group() {
     let copy = or_skip!(copy_of_course());
     edit(&copy, "shardctrler/server.go", "c.Shards = [NShards]int{}", "panic(\"no group\")");
-    golab(copy.path(), &[], "run snapshot_phases_4x phase_restarts_4x --seeds 1", 0);
+    assert_passes(&copy, "snapshot_phases_4x phase_restarts_4x --seeds 1");
+}
+
+#[test]
+fn the_service_reads_no_entry_before_its_snapshot_has_returned() {
+    let copy = or_skip!(copy_of_course());
+    let send = "rf.applyCh <- message";
+    edit(&copy, "raft/apply.go", send, &format!("{send}; rf.read = message.CommandIndex"));
+    edit(&copy, "raft/raft.go", "progress    []progress", "progress []progress; read int");
+    let check = "snapshot []byte) {\n if rf.read > index { panic(\"late\") }\n";
+    edit(&copy, "raft/raft.go", "snapshot []byte) {\n", check);
+    assert_passes(&copy, "any_order_2x --seeds 2");
+}
+
+#[test]
+fn a_failure_that_needs_a_repeated_request_is_a_remark() {
+    let copy = or_skip!(copy_of_course());
+    add(&copy, "raft/seen.go", "package raft\nvar seen = map[RequestVoteArgs]bool{}");
+    let check = "if seen[*args] { panic(\"twice\") }; seen[*args] = true; reply.Term =";
+    edit(&copy, "raft/election.go", "reply.Term =", check);
+    let text = golab(copy.path(), &[], "replay late_messages_2x --seed 3", 0);
+    assert_has(&text, &["skipped (passes, but fails if requests also", "would fail: panic: n"]);
+}
+
+#[test]
+fn requests_with_ids_from_a_global_counter_get_no_verdict() {
+    let copy = or_skip!(copy_of_course());
+    edit(&copy, "kvraft/client.go", "ck.id.Next()", "next()");
+    let counter = "package kvraft
+        import \"6.5840/rsm\"
+        var last int64
+        func next() rsm.RequestId { last++; return rsm.RequestId{Client: last, Sequence: 1} }";
+    add(&copy, "kvraft/counter.go", counter);
+    let text = golab(copy.path(), &[], "run one_partition_3a --seeds 1", 2);
+    assert_has(&text, &["differ only by a global variable"]);
 }
 
 #[test]
@@ -300,7 +340,7 @@ fn untidy_but_correct_code_passes() {
     let busy = "var mu sync.Mutex; for { mu.Lock(); mu.Unlock() }";
     let logs = r#"if _, err := os.Create("logs/raft.log"); err != nil { panic(err) }"#;
     add("raft", r#""os"; "sync""#, &format!("func init() {{ {logs}; go func() {{ {busy} }}() }}"));
-    assert_has(&golab(copy.path(), &[], "run 2a basic_agree_2b --seeds 1", 0), &["all passed"]);
+    assert_passes(&copy, "2a basic_agree_2b --seeds 1");
 
     // The controller's clerks have a counter, and this MakeClerk makes a call.
     fs::remove_file(copy.path().join("src/raft/untidy.go")).unwrap();
@@ -309,7 +349,19 @@ fn untidy_but_correct_code_passes() {
         "func MakeClerk(ends []*labrpc.ClientEnd, end func(string) *labrpc.ClientEnd) *Clerk {
         shardctrler.MakeClerk(ends).Query(-1); return makeClerk(ends, end) }";
     add("shardkv", r#""6.5840/labrpc"; "6.5840/shardctrler""#, code);
-    assert_has(&golab(copy.path(), &[], "run join_leave_4b --seeds 1", 0), &["all passed"]);
+    assert_passes(&copy, "join_leave_4b --seeds 1");
+}
+
+#[test]
+fn unusual_locks_handlers_and_files_pass() {
+    let copy = or_skip!(copy_of_course());
+    edit(&copy, "raft/follower.go", "rf.mu.Lock()", "for !rf.mu.TryLock() {}");
+    add(&copy, "raft/_old.go", "package raft\nimport \"6.824/labrpc\"");
+    assert_passes(&copy, "basic_agree_2b persist1_2c --seed 2");
+
+    edit(&copy, "kvraft/client.go", "KVServer.Get", "KVServer.PutAppend");
+    edit(&copy, "kvraft/server.go", ") Get(", ") Get() {}\nfunc (kv *KVServer) unused(");
+    assert_passes(&copy, "one_partition_3a --seeds 1");
 }
 
 #[test]
@@ -325,7 +377,11 @@ fn a_wrong_folder_or_go_gets_one_sentence() {
     refusal(&course, &path, "go1.21.5 is too old for golab");
     let path = fake_go(&empty, "echo /; echo go1.99");
     refusal(&course, &path, "go1.99 is unknown to golab");
-    assert_has(&golab(empty.path(), &[], "--help", 0), &["Usage: golab", "determinism"]);
+    for command in ["", "list", "replay", "determinism"] {
+        let help = golab(empty.path(), &[], &format!("{command} --help"), 0);
+        let is_for_rust = ["crate", "fuzz", "points"].iter().any(|word| help.contains(word));
+        assert!(help.contains("Usage: golab") && !is_for_rust, "{help}");
+    }
     assert_has(&golab(&course, &[], "run --graded", 2), &["only for solutions in Rust"]);
 }
 

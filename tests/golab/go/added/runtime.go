@@ -35,7 +35,7 @@ var golab struct {
 	// One point in this many parks its goroutine. None does if it is 0.
 	parkOneIn uint64
 	mayStall  bool
-	// Whether another server has a later term.
+	// Whether a later term than the server's has had a leader.
 	isOutdated bool
 	// The time at which the latest stall ends.
 	stallEnd int64
@@ -124,6 +124,14 @@ func golabHasPrefix(text, prefix string) bool {
 	return len(text) >= len(prefix) && text[:len(prefix)] == prefix
 }
 
+func golabIsOfSolution(file string) bool {
+	if !golabHasPrefix(file, golab.sources) {
+		return false
+	}
+	file = file[len(golab.sources):]
+	return !golabHasPrefix(file, "labgob/") && !golabHasPrefix(file, "golab_driver/")
+}
+
 // golabPlaceOf returns nil unless a call comes from the solution. What Go's library does can depend
 // on the garbage collector, so it must not draw random numbers.
 func golabPlaceOf(pc uintptr) *golabPlace {
@@ -137,12 +145,7 @@ func golabPlaceOf(pc uintptr) *golabPlace {
 	place := &golab.places[at]
 	if place.pc != pc {
 		file, _ := funcline(findfunc(pc), pc-1)
-		*place = golabPlace{pc: pc, isSolution: golabHasPrefix(file, golab.sources)}
-		for at := range len(file) {
-			if golabHasPrefix(file[at:], "/labgob/") || golabHasPrefix(file[at:], "/golab_driver/") {
-				place.isSolution = false
-			}
-		}
+		*place = golabPlace{pc: pc, isSolution: golabIsOfSolution(file)}
 	}
 	if !place.isSolution {
 		return nil
@@ -208,8 +211,8 @@ func GolabIsStalled() bool {
 	return faketime < golab.stallEnd
 }
 
-// GolabSetOutdated says whether another server has a later term. Most races need the term to change
-// between two critical sections, and a delay of such a server costs its cluster nothing.
+// GolabSetOutdated says whether a later term has had a leader. Most races need the term to change
+// between two critical sections, and a majority can work without such a server.
 func GolabSetOutdated(isOutdated bool) {
 	golab.isOutdated = isOutdated
 }

@@ -13,11 +13,17 @@ func (m *Mutex) Lock() {
 	runtime.GolabCountLocks(1)
 }
 
+func (m *Mutex) TryLock() bool {
+	runtime.GolabLockPoint(sys.GetCallerPC())
+	return golabCountIf(m.golabTryLock())
+}
+
 func (m *Mutex) Unlock() {
 	runtime.GolabCountLocks(-1)
 	m.golabUnlock()
 }
 
+// Lock is counted by the Mutex inside the RWMutex. So is TryLock.
 func (rw *RWMutex) Lock() {
 	runtime.GolabLockPoint(sys.GetCallerPC())
 	rw.golabLock()
@@ -29,7 +35,24 @@ func (rw *RWMutex) RLock() {
 	runtime.GolabCountLocks(1)
 }
 
+func (rw *RWMutex) TryLock() bool {
+	runtime.GolabLockPoint(sys.GetCallerPC())
+	return rw.golabTryLock()
+}
+
+func (rw *RWMutex) TryRLock() bool {
+	runtime.GolabLockPoint(sys.GetCallerPC())
+	return golabCountIf(rw.golabTryRLock())
+}
+
 func (rw *RWMutex) RUnlock() {
 	runtime.GolabCountLocks(-1)
 	rw.golabRUnlock()
+}
+
+func golabCountIf(isLocked bool) bool {
+	if isLocked {
+		runtime.GolabCountLocks(1)
+	}
+	return isLocked
 }

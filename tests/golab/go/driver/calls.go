@@ -32,7 +32,7 @@ var (
 	// isServing is false until the function that makes the server has returned.
 	isServing bool
 	// onSilentCall is called at the start of each call to silentNode.
-	onSilentCall func()
+	onSilentCall func(arguments []byte)
 )
 
 func init() {
@@ -73,7 +73,7 @@ func encode(value any) []byte {
 func call(node int, method string, args, reply any) bool {
 	switch node {
 	case silentNode:
-		onSilentCall()
+		onSilentCall(encode(args))
 		select {}
 	case unknownNode:
 		time.Sleep(50 * time.Millisecond)

@@ -110,13 +110,17 @@ func main() {
 	// The garbage collector doesn't run during a step, so an endless loop could take all memory.
 	_ = syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryLimit, Max: memoryLimit})
 	events["boot"], events["stacks"], events["wake"] = onBoot, onStacks, func(*record) {}
-	events["outdated"] = func(event *record) { runtime.GolabSetOutdated(event.text() == "true") }
 	answer("protocol", 1)
 	for {
 		event := readRecord()
-		name := event.text()
+		name, now := event.text(), event.number()
+		if name == "outdated" {
+			// This isn't a step, and has no answer.
+			runtime.GolabSetOutdated(event.text() == "true")
+			continue
+		}
 		steps++
-		runtime.GolabBegin(int64(event.number()))
+		runtime.GolabBegin(int64(now))
 		beforeEvent(name)
 		events[name](event)
 		runtime.GolabSettle(false)

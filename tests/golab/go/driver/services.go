@@ -30,17 +30,33 @@ func silentEnds() []*labrpc.ClientEnd {
 	return ends([]int{silentNode, silentNode, silentNode})
 }
 
-// probe reports each number and string in the first two clerks of each lab.
+// probe reports each number and string in the first two clerks of each lab, and their first requests.
 func probe(*boot) {
-	for _, makeClerk := range clerkMakers {
+	clerks := make([][2]any, len(clerkMakers))
+	for lab, makeClerk := range clerkMakers {
 		var fields [2][]string
 		for at := range fields {
-			makeUnused(func() { fields[at] = plainFields(reflect.ValueOf(makeClerk(silentEnds())), 0) })
+			untilCall(func() { clerks[lab][at] = makeClerk(silentEnds()) })
+			fields[at] = plainFields(reflect.ValueOf(clerks[lab][at]), 0)
 		}
 		for at := range min(len(fields[0]), len(fields[1])) {
 			answer("field", fields[0][at], fields[1][at])
 		}
 	}
+	for _, pair := range clerks {
+		answer("request", firstRequest(pair[0]), firstRequest(pair[1]))
+	}
+}
+
+func firstRequest(clerk any) []byte {
+	return untilCall(func() {
+		switch clerk := clerk.(type) {
+		case kvClerk:
+			clerk.Append("key", "value")
+		case interface{ Leave([]int) }:
+			clerk.Leave([]int{1})
+		}
+	})
 }
 
 func plainFields(value reflect.Value, depth int) (fields []string) {
@@ -57,21 +73,21 @@ func plainFields(value reflect.Value, depth int) (fields []string) {
 	return fields
 }
 
-// makeUnused waits until a clerk is made, or until its MakeClerk makes a call, which never returns.
-func makeUnused(makeClerk func()) {
-	made := make(chan struct{}, 1)
-	onSilentCall = func() {
+// untilCall waits until work ends or makes a call, which never returns. It returns the arguments.
+func untilCall(work func()) []byte {
+	result := make(chan []byte, 1)
+	signal := func(arguments []byte) {
 		select {
-		case made <- struct{}{}:
+		case result <- arguments:
 		default:
 		}
 	}
-	signal := onSilentCall
+	onSilentCall = signal
 	go func() {
-		makeClerk()
-		signal()
+		work()
+		signal(nil)
 	}()
-	<-made
+	return <-result
 }
 
 // skipClerks makes clerks that are never used. The course runs all clerks in one process, so a
@@ -79,7 +95,7 @@ func makeUnused(makeClerk func()) {
 func skipClerks(start *boot) {
 	for range start.rest.number() {
 		for _, makeClerk := range clerkMakers {
-			makeUnused(func() { makeClerk(silentEnds()) })
+			untilCall(func() { makeClerk(silentEnds()) })
 		}
 	}
 }
@@ -87,6 +103,9 @@ func skipClerks(start *boot) {
 // serveWithRaft serves a service and its Raft, which the course's tests find in the field rf.
 func serveWithRaft(service any) {
 	field := reflect.ValueOf(service).Elem().FieldByName("rf")
+	if !field.IsValid() {
+		panic(fmt.Sprintf("%T has no field rf, in which the course's tests find its Raft", service))
+	}
 	raft := reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Elem().Interface()
 	getState = raft.(interface{ GetState() (int, bool) }).GetState
 	serve(service, raft)

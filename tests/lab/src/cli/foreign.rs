@@ -1,6 +1,7 @@
 //! What differs for solutions in another language, which the program `golab` tests.
 
 use super::toolkit::{Stop, bad};
+use super::{DEFAULT_DETERMINISM_SEEDS, DEFAULT_SEEDS};
 use clap::{Arg, Command};
 use scenarios::catalogue::{Case, Catalogue};
 use scenarios::internal::foreign_compiler;
@@ -8,7 +9,7 @@ use std::ffi::OsString;
 
 /// The commands and options that only solutions in Rust have.
 const COMMANDS: [&str; 6] = ["play", "fuzz", "search", "merge", "scale", "check-history"];
-const OPTIONS: [&str; 4] = ["graded", "reads", "year", "hide-data"];
+const OPTIONS: [&str; 5] = ["graded", "reads", "year", "hide-data", "history"];
 
 const ABOUT: &str = "Run your Go solution of the 6.824 or 6.5840 labs in a deterministic simulation
 
@@ -28,18 +29,39 @@ pub fn compile(catalogue: &Catalogue, cases: &[&Case]) -> Result<(), Stop> {
     cases.iter().try_for_each(|case| compile(case)).map_err(bad)
 }
 
-/// Hides all that doesn't apply.
+/// Hides or rewords all that doesn't apply.
 pub fn adapt_grammar(grammar: Command) -> Command {
-    let hide = |option: Arg| {
-        let is_for_rust = option.get_long().is_some_and(|it| OPTIONS.contains(&it));
-        if is_for_rust { option.hide(true) } else { option }
-    };
     let summary = ABOUT.lines().next().unwrap_or_default();
-    let grammar = grammar.name("golab").about(summary).long_about(ABOUT).mut_args(hide);
+    let grammar = grammar.name("golab").about(summary).long_about(ABOUT).mut_args(adapt_argument);
     grammar.mut_subcommands(|command| {
-        let is_for_rust = COMMANDS.contains(&command.get_name());
-        command.hide(is_for_rust).mut_args(hide)
+        let command = match command.get_name() {
+            "list" => command.about("List all scenarios, with the Go tests that they replace"),
+            "determinism" => {
+                command.about("Run scenarios twice, and report runs that differ").long_about(None)
+            }
+            name if COMMANDS.contains(&name) => command.hide(true),
+            _ => command,
+        };
+        command.mut_args(adapt_argument)
     })
+}
+
+fn adapt_argument(argument: Arg) -> Arg {
+    let is_scenario = argument.get_value_names().is_some_and(|it| it[0] == "SCENARIO");
+    match argument.get_long() {
+        Some(name) if OPTIONS.contains(&name) => argument.hide(true),
+        Some("seeds") => argument.help(format!(
+            "Run the seeds 0 to N-1 [default: {DEFAULT_SEEDS}, or {DEFAULT_DETERMINISM_SEEDS} for \
+             `determinism`]"
+        )),
+        None if is_scenario && argument.is_required_set() => {
+            argument.help("A scenario or a Go test")
+        }
+        None if is_scenario => argument.help(
+            "A package (raft), a part (3a), a scenario or a Go test; all scenarios if omitted",
+        ),
+        _ => argument,
+    }
 }
 
 /// Refuses the commands and options that [`adapt_grammar`] hides.
@@ -48,7 +70,7 @@ pub fn check_words(words: &[OsString]) -> Result<(), Stop> {
         let word = word.to_string_lossy();
         let name = word.split('=').next().unwrap_or_default();
         let is_option = name.strip_prefix("--").is_some_and(|it| OPTIONS.contains(&it));
-        if is_option || at == 1 && COMMANDS.contains(&name) {
+        if is_option || name == "fuzz" || at == 1 && COMMANDS.contains(&name) {
             return Err(bad(format!("`{name}` is only for solutions in Rust; see --help")));
         }
     }

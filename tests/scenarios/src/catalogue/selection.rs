@@ -118,7 +118,7 @@ impl Catalogue {
 /// Returns the names of the crate that a part tests.
 fn crate_names(part: &str) -> &'static [&'static str] {
     match part {
-        "2a" | "2b" | "2c" | "2d" | "2x" => &["raft"],
+        "2a" | "2b" | "2c" | "2d" | "2x" => &["raft", "raft1"],
         "3a" | "3b" | "3x" => &["kvraft"],
         "4a" | "4ax" => &["shardmaster", "shardctrler"],
         "4b" | "4x" => &["shardkv"],
