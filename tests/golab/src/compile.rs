@@ -96,9 +96,24 @@ pub fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathBuf, Str
     if output.status.success() {
         return Ok(program);
     }
-    let message = String::from_utf8_lossy(&output.stderr);
+    Err(explain(package, String::from_utf8_lossy(&output.stderr).trim_end()))
+}
+
+/// Adds the cause to Go's message about a failed build.
+fn explain(package: &str, message: &str) -> String {
+    // Go compiles the driver only if the solution has no error.
+    if let Some((_, errors)) = message.split_once(&format!("{DRIVER}\n")) {
+        let mut text = format!(
+            "golab calls {package} with the names and types of the course's skeleton; restore these:"
+        );
+        for error in errors.lines() {
+            text += "\n  ";
+            text += error.split_once(": ").map_or(error, |(_place, what)| what);
+        }
+        return text;
+    }
     let hint = if message.contains("undefined: ") { LEFT_OUT } else { "" };
-    Err(format!("{package} doesn't compile:\n{}{hint}", message.trim_end()))
+    format!("{package} doesn't compile:\n{message}{hint}")
 }
 
 fn go(course: &Course) -> Command {
@@ -177,18 +192,16 @@ fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String
     let file = folder.join("persister.go");
     let mut changed = String::new();
     for line in read_source(&file)?.lines() {
-        let receiver =
-            line.strip_prefix("func (").and_then(|it| it.split_once(" *Persister) Save"));
-        match (receiver, line.split_once(") {")) {
-            (Some((name, _)), Some((head, rest))) => {
-                changed.extend([head, ") { defer ", name, ".golabSaved();", rest]);
-            }
-            _ => changed += line,
+        let is_method = line.starts_with("func (") && line.contains("*Persister) ");
+        if is_method {
+            changed += &line.replacen(" {", " { defer golabLook();", 1);
+        } else {
+            changed += line;
         }
         changed.push('\n');
     }
-    if !changed.contains("golabSaved") {
-        return Err(restore(&file, "method Persister.Save"));
+    if !changed.contains("golabLook") {
+        return Err(restore(&file, "methods of Persister"));
     }
     let mut name = "package raft";
     if course.year >= 2025 {

@@ -326,6 +326,9 @@ fn a_lab_that_is_broken_or_unfinished_stops_no_other() {
     assert_has(&text, &["kvraft doesn't compile:", "kvraft/server.go:", "\"os\" imported and not"]);
     let text = golab(copy.path(), &[], "run 4b", 2);
     assert_has(&text, &["shardkv isn't written yet: its handler Get is empty"]);
+    edit_package(&copy, "shardctrler", |it| it.replace("MakeClerk", "NewClerk"));
+    let text = golab(copy.path(), &[], "run 4a", 2);
+    assert_has(&text, &["skeleton; restore these:\n  undefined: controller.MakeClerk\n"]);
     assert!(golab(copy.path(), &[], "run 2a --seeds 1", 0).starts_with("3 scenarios"));
 }
 
@@ -350,6 +353,19 @@ fn untidy_but_correct_code_passes() {
         shardctrler.MakeClerk(ends).Query(-1); return makeClerk(ends, end) }";
     add("shardkv", r#""6.5840/labrpc"; "6.5840/shardctrler""#, code);
     assert_passes(&copy, "join_leave_4b --seeds 1");
+}
+
+#[test]
+fn all_changes_of_the_persister_survive() {
+    for save in
+        ["rf.persister.Keep(codec.Encode(saved))", "rf.persister.raftstate = codec.Encode(saved)"]
+    {
+        let copy = or_skip!(copy_of_course());
+        let keep = "func (ps *Persister) Keep(state []byte) { ps.raftstate = state }\n// Save ";
+        edit(&copy, "raft/persister.go", "// Save ", keep);
+        edit(&copy, "raft/raft.go", "rf.persister.Save(codec.Encode(saved), rf.snapshot)", save);
+        assert_passes(&copy, "persist1_2c --seeds 1");
+    }
 }
 
 #[test]

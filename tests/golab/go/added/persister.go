@@ -2,16 +2,14 @@
 
 package persister
 
-var golabOnSave func(state, snapshot []byte)
+// golabLook is called after each method of a Persister, because solutions add their own.
+var golabLook = func() {}
 
-// GolabPersister returns a Persister with these contents, which reports each change.
-func GolabPersister(state, snapshot []byte, onSave func(state, snapshot []byte)) *Persister {
-	golabOnSave = onSave
+// GolabPersister returns a Persister with these contents, and a function that shows its contents to
+// look.
+func GolabPersister(state, snapshot []byte, look func(state, snapshot []byte)) (*Persister, func()) {
 	ps := MakePersister()
 	ps.raftstate, ps.snapshot = state, snapshot
-	return ps
-}
-
-func (ps *Persister) golabSaved() {
-	golabOnSave(ps.raftstate, ps.snapshot)
+	golabLook = func() { look(ps.raftstate, ps.snapshot) }
+	return ps, golabLook
 }

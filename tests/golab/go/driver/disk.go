@@ -8,7 +8,7 @@ import (
 	persister "6.5840/persister"
 )
 
-// save is a call of the Persister's Save. A crash can come between two of them.
+// save is a change of the Persister. A crash can come between two of them.
 type save struct {
 	state, snapshot []byte
 	hasSnapshot     bool
@@ -16,18 +16,28 @@ type save struct {
 
 var (
 	// saves has the saves of this step. Of several in a row that keep the snapshot, it has the last.
-	saves         []save
-	savedSnapshot []byte
+	saves []save
+	// Copies of what was saved last.
+	savedState, savedSnapshot []byte
+	// lookAtPersister notices a change that no method of the Persister has made.
+	lookAtPersister = func() {}
 )
 
-func newPersister(start *boot) *persister.Persister {
-	savedSnapshot = start.snapshot
-	return persister.GolabPersister(start.state, start.snapshot, onSave)
+func newPersister(start *boot) (ps *persister.Persister) {
+	savedState, savedSnapshot = bytes.Clone(start.state), bytes.Clone(start.snapshot)
+	ps, lookAtPersister = persister.GolabPersister(start.state, start.snapshot, noteSave)
+	return ps
 }
 
-func onSave(state, snapshot []byte) {
+// noteSave notes the contents of the Persister, if they have changed.
+func noteSave(state, snapshot []byte) {
 	next := save{state, snapshot, !bytes.Equal(snapshot, savedSnapshot)}
-	savedSnapshot = snapshot
+	if next.hasSnapshot {
+		savedSnapshot = append(savedSnapshot[:0], snapshot...)
+	} else if bytes.Equal(state, savedState) {
+		return
+	}
+	savedState = append(savedState[:0], state...)
 	if last := len(saves) - 1; last >= 0 && !saves[last].hasSnapshot && !next.hasSnapshot {
 		saves = saves[:last]
 	}
@@ -35,6 +45,7 @@ func onSave(state, snapshot []byte) {
 }
 
 func answerSaves() {
+	lookAtPersister()
 	for _, save := range saves {
 		if save.hasSnapshot {
 			answer("save", save.state, save.snapshot)
