@@ -74,6 +74,9 @@ pub fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathBuf, Str
     change_go(course, &mut overlay)?;
     change_labrpc(course, &mut overlay)?;
     change_persister(course, &mut overlay)?;
+    if lab == Lab::Shards {
+        change_controller(course, &mut overlay)?;
+    }
     add_driver(course, lab, &mut overlay)?;
     let json = serde_json::to_string(&overlay);
     write(&list, &json.map_err(|it| format!("Go can't compile in this folder: {it}"))?)?;
@@ -221,6 +224,23 @@ fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String
     let added = include_str!("../go/added/persister.go").replace("package persister", name);
     overlay.put(folder.join("golab.go"), &added)?;
     overlay.put(file, &changed)
+}
+
+/// Lets the driver make clerks of the store without a controller: see `skipClerks`.
+fn change_controller(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
+    let added = include_str!("../go/added/controller.go").replace("package controller", "");
+    for file in go_files(&course.sources.join(course.package(Lab::Controller))) {
+        let source = read_source(&file)?;
+        let is_query = |line: &&str| line.starts_with("func (") && line.contains("*Clerk) Query(");
+        if let Some(head) = source.lines().find(is_query) {
+            let changed = head.replacen(" {", " { if golabSkipsQuery() { return Config{} };", 1);
+            let source = source.trim_start_matches('\u{feff}').replace(head, &changed);
+            // Without this comment, Go's errors would name the copy.
+            let place = format!("//line {}:1:1", file.display());
+            overlay.put(file, &format!("{place}\n{source}\n{added}"))?;
+        }
+    }
+    Ok(())
 }
 
 fn add_driver(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {

@@ -14,7 +14,8 @@ use kvraft::rsm;
 use labrpc::{Instant, NodeId, Process};
 
 /// If a solution numbers its clerks with a global counter, each process gets this many numbers.
-const CLERKS_PER_PROCESS: u64 = 16;
+/// It is prime, because some counters wrap around at a round number.
+const CLERKS_PER_PROCESS: u64 = 17;
 
 /// Selects the Go solution of the current trial.
 pub struct GoLab;

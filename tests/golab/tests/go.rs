@@ -345,14 +345,15 @@ fn untidy_but_correct_code_passes() {
     add("raft", r#""os"; "sync""#, &format!("func init() {{ {logs}; go func() {{ {busy} }}() }}"));
     assert_passes(&copy, "2a basic_agree_2b --seeds 1");
 
-    // The controller's clerks have a counter, and this MakeClerk makes a call.
+    // The controller's clerks have a counter. So have these, which make a call first.
     fs::remove_file(copy.path().join("src/raft/untidy.go")).unwrap();
     edit(&copy, "shardkv/client.go", "func MakeClerk(", "func makeClerk(");
-    let code =
-        "func MakeClerk(ends []*labrpc.ClientEnd, end func(string) *labrpc.ClientEnd) *Clerk {
-        shardctrler.MakeClerk(ends).Query(-1); return makeClerk(ends, end) }";
+    let code = "var clerks int64
+        func MakeClerk(ends []*labrpc.ClientEnd, end func(string) *labrpc.ClientEnd) *Clerk {
+        shardctrler.MakeClerk(ends).Query(-1); clerk := makeClerk(ends, end)
+        clerks++; clerk.id.Client = clerks; return clerk }";
     add("shardkv", r#""6.5840/labrpc"; "6.5840/shardctrler""#, code);
-    assert_passes(&copy, "join_leave_4b --seeds 1");
+    assert_passes(&copy, "concurrent1_4b --seeds 1");
 }
 
 #[test]

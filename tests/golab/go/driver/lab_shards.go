@@ -4,6 +4,7 @@ package main
 
 import (
 	"6.5840/labrpc"
+	controller "6.5840/shardctrler"
 	shardkv "6.5840/shardkv"
 )
 
@@ -13,6 +14,9 @@ func makeEnd(name string) *labrpc.ClientEnd {
 
 func init() {
 	clerkMakers = append(clerkMakers, func(ends []*labrpc.ClientEnd) any {
+		// MakeClerk may ask for a configuration before it takes its number.
+		controller.GolabSkipsQuery = true
+		defer func() { controller.GolabSkipsQuery = false }()
 		return shardkv.MakeClerk(ends, makeEnd)
 	})
 	roles["group"] = func(start *boot) {
