@@ -276,10 +276,12 @@ fn a_lock_that_is_a_channel_leaves_time_for_progress() {
 }
 
 #[test]
-fn a_store_always_keeps_one_group() {
+fn a_store_keeps_one_group_and_has_only_the_limits_of_the_course() {
     let copy = or_skip!(copy_of_course());
     edit(&copy, "shardctrler/server.go", "c.Shards = [NShards]int{}", "panic(\"no group\")");
-    assert_passes(&copy, "snapshot_phases_4x phase_restarts_4x --seeds 1");
+    let padded = "append(codec.Encode(saved), make([]byte, 800)...)";
+    edit(&copy, "raft/raft.go", "codec.Encode(saved)", padded);
+    assert_passes(&copy, "snapshot_phases_4x phase_restarts_4x busy_giver_4x --seeds 1");
 }
 
 #[test]

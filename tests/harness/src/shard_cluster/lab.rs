@@ -210,7 +210,11 @@ impl ShardLab {
     /// [`KvLab::check_disks`](crate::kv_cluster::KvLab::check_disks).
     pub fn check_disks(&self) -> Outcome {
         let cluster = self.cluster();
-        let (world, limit) = (cluster.world(), cluster.setup.config.max_raft_state);
+        let (world, mut limit) = (cluster.world(), cluster.setup.config.max_raft_state);
+        if self.is_opaque() {
+            // The course checks no lower limit. Go's descriptions of types alone can exceed it.
+            limit = limit.map(|bytes| bytes.max(1_000));
+        }
         let mut servers = cluster.groups.values().flatten();
         servers.try_for_each(|&id| check_disk(id, world.disk(id), limit))
     }
