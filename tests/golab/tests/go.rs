@@ -285,6 +285,17 @@ fn a_store_keeps_one_group_and_has_only_the_limits_of_the_course() {
 }
 
 #[test]
+fn a_move_that_swaps_two_shards_is_not_unsafe() {
+    let copy = or_skip!(copy_of_course());
+    let give = "next.Shards[args.Shard] = args.Gid";
+    let swap = "if other := slices.Index(next.Shards[:], args.Gid); other >= 0 {
+        next.Shards[other] = next.Shards[args.Shard] }";
+    edit(&copy, "shardctrler/server.go", give, &format!("{swap}; {give}"));
+    let text = golab(copy.path(), &[], "run basic_4a --seeds 1", 1);
+    assert_has(&text, &["reason:    move: moving s0 to group"]);
+}
+
+#[test]
 fn the_service_reads_no_entry_before_its_snapshot_has_returned() {
     let copy = or_skip!(copy_of_course());
     let send = "rf.applyCh <- message";

@@ -248,6 +248,14 @@ impl Configs {
                 next.learn_owner(shard.index(), gid)?;
                 next.is_balanced().then(|| self.with(place, next).map(Effect::Unchanged))?
             }
+            // Other shards may move too, as in a join.
+            _ if !latest.is_strict => {
+                let mut owners = vec![None; latest.owners.len()];
+                owners[shard.index()] = Some(gid);
+                let mut configs = self.clone();
+                configs.0.push(Era { first: latest.last() + 1, owners, ..next }.with_digest());
+                Some(Effect::Made(configs))
+            }
             _ => {
                 next.moves.push((shard, gid));
                 self.with(place, next).map(Effect::Made)
@@ -359,8 +367,9 @@ impl Model for MasterModel {
     }
 }
 
-/// The model with or without the rules that aren't about safety: balance, minimal moves, and what a
-/// master does with a request that is invalid or changes nothing.
+/// The model with or without the rules that aren't about safety: balance, minimal moves, that a
+/// move leaves other shards alone, and what a master does with a request that is invalid or changes
+/// nothing.
 pub(super) struct Rules {
     pub model: MasterModel,
     pub is_strict: bool,
