@@ -1,7 +1,7 @@
 //! Compiles a lab with the user's Go. An overlay replaces files during the build, so that neither
 //! the repository nor Go changes.
 
-use crate::course::{Course, Lab, go_files, read_source};
+use crate::course::{Course, Lab, go_files, read_source, without_comments};
 use crate::edits::{ADDED, EDITED, GO_VERSIONS};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -72,11 +72,9 @@ pub fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathBuf, Str
     let (program, list) = (folder.join(package), folder.join("overlay.json"));
     let mut overlay = Overlay { folder, copies: 0, replacements: BTreeMap::new() };
     change_go(course, &mut overlay)?;
+    change_solution(course, lab, &mut overlay)?;
     change_labrpc(course, &mut overlay)?;
     change_persister(course, &mut overlay)?;
-    if lab == Lab::Shards {
-        change_controller(course, &mut overlay)?;
-    }
     add_driver(course, lab, &mut overlay)?;
     let json = serde_json::to_string(&overlay);
     write(&list, &json.map_err(|it| format!("Go can't compile in this folder: {it}"))?)?;
@@ -226,21 +224,52 @@ fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String
     overlay.put(file, &changed)
 }
 
-/// Lets the driver make clerks of the store without a controller: see `skipClerks`.
-fn change_controller(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
-    let added = include_str!("../go/added/controller.go").replace("package controller", "");
-    for file in go_files(&course.sources.join(course.package(Lab::Controller))) {
-        let source = read_source(&file)?;
-        let is_query = |line: &&str| line.starts_with("func (") && line.contains("*Clerk) Query(");
-        if let Some(head) = source.lines().find(is_query) {
-            let changed = head.replacen(" {", " { if golabSkipsQuery() { return Config{} };", 1);
-            let source = source.trim_start_matches('\u{feff}').replace(head, &changed);
-            // Without this comment, Go's errors would name the copy.
-            let place = format!("//line {}:1:1", file.display());
-            overlay.put(file, &format!("{place}\n{source}\n{added}"))?;
+/// Makes up for the one process in which the course runs all servers and clerks.
+fn change_solution(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {
+    let controller = course.sources.join(course.package(Lab::Controller));
+    for folder in fs::read_dir(&course.sources).into_iter().flatten().flatten() {
+        for file in go_files(&folder.path()) {
+            // If Go needs this file, it reports the error.
+            let Ok(source) = read_source(&file) else { continue };
+            let mut changed = with_early_types(&source);
+            if lab == Lab::Shards && folder.path() == controller {
+                changed = with_optional_query(changed);
+            }
+            if changed != source {
+                // Without this comment, Go's errors would name the copy.
+                let place = format!("//line {}:1:1", file.display());
+                let changed = changed.trim_start_matches('\u{feff}');
+                overlay.put(file, &format!("{place}\n{changed}"))?;
+            }
         }
     }
     Ok(())
+}
+
+/// Registers a file's types with gob when the process starts. In the course, a restarted server
+/// or a clerk can decode a type because another server has registered it.
+fn with_early_types(source: &str) -> String {
+    let (code, mut changed) = (without_comments(source), source.to_string());
+    for line in code.lines().map(str::trim) {
+        let Some(("gob" | "labgob", value)) = line.split_once(".Register(") else { continue };
+        let Some(name) = value.trim_start_matches('&').strip_suffix("{})") else { continue };
+        let is_name = name.chars().all(|it| it.is_alphanumeric() || matches!(it, '_' | '.'));
+        let declaration = format!("type {name} ");
+        let is_local = |it: &str| !it.starts_with("type") && it.contains(&declaration);
+        if is_name && !code.lines().any(is_local) {
+            changed += &format!("\nfunc init() {{ {line} }}\n");
+        }
+    }
+    changed
+}
+
+/// Lets the driver make clerks of the store without a controller: see `skipClerks`.
+fn with_optional_query(source: String) -> String {
+    let is_query = |line: &&str| line.starts_with("func (") && line.contains("*Clerk) Query(");
+    let Some(head) = source.lines().find(is_query) else { return source };
+    let changed = head.replacen(" {", " { if golabSkipsQuery() { return Config{} };", 1);
+    let added = include_str!("../go/added/controller.go").replace("package controller", "");
+    format!("{}\n{added}", source.replace(head, &changed))
 }
 
 fn add_driver(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {

@@ -174,7 +174,7 @@ fn read_package(folder: &Path) -> String {
     source
 }
 
-fn without_comments(source: &str) -> String {
+pub fn without_comments(source: &str) -> String {
     let (mut code, mut rest) = (String::new(), source);
     while let Some(first) = rest.chars().next() {
         if rest.starts_with("//") || rest.starts_with("/*") {

@@ -370,6 +370,19 @@ fn untidy_but_correct_code_passes() {
 }
 
 #[test]
+fn a_type_may_be_registered_after_raft_has_read_its_log() {
+    let copy = or_skip!(copy_of_course());
+    edit(&copy, "kvraft/server.go", "labgob.Register(Op{})", "");
+    let late = "labgob.Register(Op{})
+        type local struct{}
+        labgob.Register(local{})
+        // labgob.Register(Old{})
+        return &KVServer";
+    edit(&copy, "kvraft/server.go", "return &KVServer", late);
+    assert_passes(&copy, "persist_one_client_3a --seeds 1");
+}
+
+#[test]
 fn all_changes_of_the_persister_survive() {
     for save in
         ["rf.persister.Keep(codec.Encode(saved))", "rf.persister.raftstate = codec.Encode(saved)"]
