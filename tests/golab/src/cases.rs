@@ -61,6 +61,17 @@ const STEERED: [&str; 6] = [
     "deposed_leader_2x",
 ];
 
+/// The scenarios that fail after an election without a fault. A parked goroutine can cause one in a
+/// correct Raft, if it is parked after it has seen the election timer fire.
+const STABLE: [&str; 6] = [
+    "initial_election_2a",
+    "basic_agree_2b",
+    "follower_failure_2b",
+    "leader_failure_2b",
+    "fail_agree_2b",
+    "fail_no_agree_2b",
+];
+
 /// The scenarios in which a goroutine may [stall](Schedule::may_stall). Their faults are random,
 /// and they demand little progress meanwhile.
 const STALLED: [&str; 7] = [
@@ -185,7 +196,7 @@ fn run(case: &Case, solution: &'static Solution, seed: u64, options: &Options) -
 }
 
 fn schedule(scenario: &str, seed: u64) -> Schedule {
-    let is_unparked = MEASURED.contains(&scenario) || STEERED.contains(&scenario);
+    let is_unparked = [&MEASURED[..], &STEERED, &STABLE].iter().any(|it| it.contains(&scenario));
     let of_seed = PARK_ONE_IN[seed as usize % PARK_ONE_IN.len()];
     let park_one_in = if is_unparked { 0 } else { of_seed };
     Schedule { park_one_in, may_stall: park_one_in > 0 && STALLED.contains(&scenario) }
@@ -247,7 +258,7 @@ mod tests {
     fn the_lists_name_scenarios() {
         let (kv, store) = (foreign().kv::<GoLab>(), foreign().store::<GoLab>());
         let labs = labs_2_to_4(foreign().raft(boot_raft, || None), kv, store);
-        for name in [&UNFAIR[..], &MEASURED, &STEERED, &STALLED].concat() {
+        for name in [&UNFAIR[..], &MEASURED, &STEERED, &STABLE, &STALLED].concat() {
             assert!(labs.cases().iter().any(|case| case.name() == name), "{name}");
         }
     }

@@ -263,6 +263,14 @@ fn a_slow_raft_has_only_the_work_of_the_course() {
 }
 
 #[test]
+fn a_gap_before_an_election_is_harmless() {
+    let copy = or_skip!(copy_of_course());
+    let gap = "for range 200 { rf.mu.Unlock(); rf.mu.Lock() }; rf.startElection()";
+    edit(&copy, "raft/raft.go", "rf.startElection()", gap);
+    assert_passes(&copy, "2a 2b --seed 2");
+}
+
+#[test]
 fn a_lock_that_is_a_channel_leaves_time_for_progress() {
     let copy = or_skip!(copy_of_course());
     edit(&copy, "raft/raft.go", "mu        sync.Mutex", "mu        token");
