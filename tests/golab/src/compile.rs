@@ -1,7 +1,7 @@
 //! Compiles a lab with the user's Go. An overlay replaces files during the build, so that neither
 //! the repository nor Go changes.
 
-use crate::course::{Course, Lab, go_files, read_source, without_comments};
+use crate::course::{Course, Lab, go_files, read_package, read_source, without_comments};
 use crate::edits::{ADDED, EDITED, GO_VERSIONS};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ struct Overlay {
 impl Overlay {
     fn put(&mut self, file: PathBuf, source: &str) -> Result<(), String> {
         self.copies += 1;
-        let copy = self.folder.join(format!("{}.go", self.copies));
+        let copy = self.folder.join(format!("golab{}.go", self.copies));
         write(&copy, source)?;
         self.replacements.insert(file, copy);
         Ok(())
@@ -56,6 +56,24 @@ impl Overlay {
 
     fn remove(&mut self, file: PathBuf) {
         self.replacements.insert(file, PathBuf::new());
+    }
+
+    /// Names the replaced files in a message of Go, which names their copies. A `//line` comment
+    /// would do that too, but Go 1.24 then ignores the file's version of the language.
+    fn with_original_names(&self, message: &str, sources: &Path) -> String {
+        let mut lines = Vec::new();
+        for line in message.lines() {
+            let (place, rest) = line.split_once(':').unwrap_or_default();
+            let is_copy =
+                |copy: &Path| copy.file_name().is_some_and(|it| Path::new(place).ends_with(it));
+            lines.push(match self.replacements.iter().find(|(_, copy)| is_copy(copy)) {
+                Some((file, _)) => {
+                    format!("{}:{rest}", file.strip_prefix(sources).unwrap_or(file).display())
+                }
+                None => line.to_string(),
+            });
+        }
+        lines.join("\n")
     }
 }
 
@@ -97,15 +115,19 @@ pub fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathBuf, Str
     if output.status.success() {
         return Ok(program);
     }
-    Err(explain(package, String::from_utf8_lossy(&output.stderr).trim_end()))
+    let message = String::from_utf8_lossy(&output.stderr);
+    Err(explain(package, &overlay.with_original_names(message.trim_end(), &course.sources)))
 }
 
 /// Adds the cause to Go's message about a failed build.
 fn explain(package: &str, message: &str) -> String {
     // Go compiles the driver only if the solution has no error.
-    if let Some((_, errors)) = message.split_once(&format!("{DRIVER}\n")) {
+    if let Some((before, errors)) = message.split_once(&format!("{DRIVER}\n"))
+        && before.lines().last().is_some_and(|it| it.starts_with("# "))
+    {
         let mut text = format!(
-            "golab calls {package} with the names and types of the course's skeleton; restore these:"
+            "golab calls {package} with the names and types of the course's skeleton; restore \
+             these:"
         );
         for error in errors.lines() {
             text += "\n  ";
@@ -191,16 +213,12 @@ fn change_labrpc(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
 fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
     let folder = course.sources.join(course.persister_package());
     let file = folder.join("persister.go");
-    let mut changed = String::new();
-    for line in read_source(&file)?.lines() {
-        let is_method = line.starts_with("func (") && line.contains("*Persister) ");
-        if is_method {
-            changed += &line.replacen(" {", " { defer golabLook();", 1);
-        } else {
-            changed += line;
-        }
-        changed.push('\n');
-    }
+    // An unexported method may do only half of a `Save`.
+    let is_exported = |line: &str| {
+        let name = line.split_once("*Persister) ").map_or("", |(_, name)| name);
+        line.starts_with("func") && name.starts_with(char::is_uppercase)
+    };
+    let changed = with_first_statement(&read_source(&file)?, is_exported, "defer golabLook()");
     if !changed.contains("golabLook") {
         return Err(restore(&file, "methods of Persister"));
     }
@@ -226,20 +244,26 @@ fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String
 
 /// Makes up for the one process in which the course runs all servers and clerks.
 fn change_solution(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {
-    let controller = course.sources.join(course.package(Lab::Controller));
-    for folder in fs::read_dir(&course.sources).into_iter().flatten().flatten() {
-        for file in go_files(&folder.path()) {
+    let controller = course.package(Lab::Controller);
+    for entry in fs::read_dir(&course.sources).into_iter().flatten().flatten() {
+        let (folder, package) = (entry.path(), read_package(&entry.path()));
+        let skips_queries = lab == Lab::Shards && entry.file_name() == controller;
+        if skips_queries {
+            let added = include_str!("../go/added/controller.go");
+            let added = added.replace("package controller", &format!("package {controller}"));
+            overlay.put(folder.join("golab.go"), &added)?;
+        }
+        for file in go_files(&folder) {
             // If Go needs this file, it reports the error.
             let Ok(source) = read_source(&file) else { continue };
-            let mut changed = with_early_types(&source);
-            if lab == Lab::Shards && folder.path() == controller {
-                changed = with_optional_query(changed);
+            let mut changed = with_early_types(&source, &package);
+            if skips_queries {
+                let is_query = |it: &str| it.starts_with("func") && it.contains("Clerk) Query(");
+                let skip = "if golabSkipsQuery() { return Config{} }";
+                changed = with_first_statement(&changed, is_query, skip);
             }
-            if changed != source {
-                // Without this comment, Go's errors would name the copy.
-                let place = format!("//line {}:1:1", file.display());
-                let changed = changed.trim_start_matches('\u{feff}');
-                overlay.put(file, &format!("{place}\n{changed}"))?;
+            if changed.trim_end() != source.trim_end() {
+                overlay.put(file, &changed)?;
             }
         }
     }
@@ -248,28 +272,37 @@ fn change_solution(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(
 
 /// Registers a file's types with gob when the process starts. In the course, a restarted server
 /// or a clerk can decode a type because another server has registered it.
-fn with_early_types(source: &str) -> String {
-    let (code, mut changed) = (without_comments(source), source.to_string());
-    for line in code.lines().map(str::trim) {
+fn with_early_types(source: &str, package: &str) -> String {
+    let mut changed = source.to_string();
+    for line in without_comments(source).lines().map(str::trim) {
         let Some(("gob" | "labgob", value)) = line.split_once(".Register(") else { continue };
         let Some(name) = value.trim_start_matches('&').strip_suffix("{})") else { continue };
         let is_name = name.chars().all(|it| it.is_alphanumeric() || matches!(it, '_' | '.'));
-        let declaration = format!("type {name} ");
-        let is_local = |it: &str| !it.starts_with("type") && it.contains(&declaration);
-        if is_name && !code.lines().any(is_local) {
+        let is_global = name.contains('.')
+            || package.contains(&format!("\ntype {name} "))
+            || package.contains(&format!("\n\t{name} struct"));
+        // Go panics if both calls run, so one of them is unused.
+        let has_both_forms =
+            ["", "&"].iter().all(|it| package.contains(&format!("Register({it}{name}{{")));
+        if is_name && is_global && !has_both_forms {
             changed += &format!("\nfunc init() {{ {line} }}\n");
         }
     }
     changed
 }
 
-/// Lets the driver make clerks of the store without a controller: see `skipClerks`.
-fn with_optional_query(source: String) -> String {
-    let is_query = |line: &&str| line.starts_with("func (") && line.contains("*Clerk) Query(");
-    let Some(head) = source.lines().find(is_query) else { return source };
-    let changed = head.replacen(" {", " { if golabSkipsQuery() { return Config{} };", 1);
-    let added = include_str!("../go/added/controller.go").replace("package controller", "");
-    format!("{}\n{added}", source.replace(head, &changed))
+/// Adds a statement to the functions whose first lines are chosen. All lines keep their numbers.
+fn with_first_statement(source: &str, is_chosen: impl Fn(&str) -> bool, statement: &str) -> String {
+    let mut changed = String::new();
+    for line in source.lines() {
+        if is_chosen(line) {
+            changed += &line.replacen(" {", &format!(" {{ {statement};"), 1);
+        } else {
+            changed += line;
+        }
+        changed.push('\n');
+    }
+    changed
 }
 
 fn add_driver(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {

@@ -164,7 +164,7 @@ pub fn read_source(file: &Path) -> Result<String, String> {
 }
 
 /// Returns the code of a package, without its tests and its comments.
-fn read_package(folder: &Path) -> String {
+pub fn read_package(folder: &Path) -> String {
     let mut source = String::new();
     for file in go_files(folder) {
         if !file.to_string_lossy().ends_with("_test.go") {

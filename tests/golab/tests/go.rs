@@ -81,6 +81,11 @@ fn path_with(folder: &Path) -> String {
     format!("{}:{}", folder.display(), env::var("PATH").unwrap())
 }
 
+fn path_with_oldest_go() -> Result<String, String> {
+    let folder = env::var("OLDEST_GO").map_err(|_| "OLDEST_GO is not set".to_string())?;
+    Ok(path_with(Path::new(&folder)))
+}
+
 fn write_script(file: &Path, script: &str) {
     fs::write(file, format!("#!/bin/sh\n{script}\n")).unwrap();
     fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
@@ -143,8 +148,7 @@ fn mistakes_are_found_and_explained() {
 #[test]
 fn runs_repeat_with_the_newest_and_the_oldest_go() {
     let course = or_skip!(course());
-    let oldest = or_skip!(env::var("OLDEST_GO").map_err(|_| "OLDEST_GO is not set".to_string()));
-    for path in [env::var("PATH").unwrap(), path_with(Path::new(&oldest))] {
+    for path in [env::var("PATH").unwrap(), or_skip!(path_with_oldest_go())] {
         let arguments = "determinism 2a persist1_2c snapshot_init_2d one_partition_3a --seeds 4";
         let text = golab(&course, &[("PATH", &path)], arguments, 0);
         assert_has(&text, &["24 runs: the same both times"]);
@@ -344,13 +348,18 @@ fn a_lab_that_is_broken_or_unfinished_stops_no_other() {
     let empty = "package shardkv\n\nfunc (kv *ShardKV) Get(args *A, reply *R) {\n\t// To do.\n}\n";
     add(&copy, "shardkv/server.go", empty);
     let text = golab(copy.path(), &[], "run 3a", 2);
-    assert_has(&text, &["kvraft doesn't compile:", "kvraft/server.go:", "\"os\" imported and not"]);
+    assert_has(
+        &text,
+        &["kvraft doesn't compile:", "\nkvraft/server.go:4:", "\"os\" imported and not"],
+    );
     let text = golab(copy.path(), &[], "run 4b", 2);
     assert_has(&text, &["shardkv isn't written yet: its handler Get is empty"]);
     edit_package(&copy, "shardctrler", |it| it.replace("MakeClerk", "NewClerk"));
     let text = golab(copy.path(), &[], "run 4a", 2);
     assert_has(&text, &["skeleton; restore these:\n  undefined: controller.MakeClerk\n"]);
     assert!(golab(copy.path(), &[], "run 2a --seeds 1", 0).starts_with("3 scenarios"));
+    add(&copy, "raft/cycle.go", "package raft\nimport _ \"6.5840/rsm\"");
+    assert_has(&golab(copy.path(), &[], "run 2a", 2), &["raft doesn't compile:", "import cycle"]);
 }
 
 #[test]
@@ -371,9 +380,11 @@ fn untidy_but_correct_code_passes() {
     edit(&copy, "shardkv/client.go", "func MakeClerk(", "func makeClerk(");
     let code = "var clerks int64
         func MakeClerk(ends []*labrpc.ClientEnd, end func(string) *labrpc.ClientEnd) *Clerk {
-        shardctrler.MakeClerk(ends).Query(-1); clerk := makeClerk(ends, end)
+        for range 2 { shardctrler.MakeClerk(ends).Query(-1) }; clerk := makeClerk(ends, end)
         clerks++; clerk.id.Client = clerks; return clerk }";
     add("shardkv", r#""6.5840/labrpc"; "6.5840/shardctrler""#, code);
+    edit(&copy, "shardctrler/client.go", "func (ck *Clerk) Query(", "func(ck *Clerk) Query(");
+    add("shardctrler", "", "/*\nfunc (ck *Clerk) Query(num int) Config {\n*/");
     assert_passes(&copy, "concurrent1_4b --seeds 1");
 }
 
@@ -383,11 +394,36 @@ fn a_type_may_be_registered_after_raft_has_read_its_log() {
     edit(&copy, "kvraft/server.go", "labgob.Register(Op{})", "");
     let late = "labgob.Register(Op{})
         type local struct{}
+        type ( grouped struct{} )
         labgob.Register(local{})
+        labgob.Register(grouped{})
+        labgob.Register(Store{})
+        if false {
+            labgob.Register(&Store{})
+        }
         // labgob.Register(Old{})
         return &KVServer";
     edit(&copy, "kvraft/server.go", "return &KVServer", late);
     assert_passes(&copy, "persist_one_client_3a --seeds 1");
+}
+
+#[test]
+fn a_changed_file_keeps_its_version_of_the_language() {
+    let copy = or_skip!(copy_of_course());
+    let source = r#"//go:build go1.21
+
+        package raft
+        import "6.5840/labgob"
+        func init() {
+            labgob.Register(ApplyMsg{})
+            var places []*int
+            for at := range []int{1, 2} { places = append(places, &at) }
+            if places[0] == places[1] { panic("one variable") }
+        }"#;
+    add(&copy, "raft/old.go", source);
+    let path = or_skip!(path_with_oldest_go());
+    let text = golab(copy.path(), &[("PATH", &path)], "run initial_election_2a --seeds 1", 1);
+    assert_has(&text, &["panics: one variable", "raft/old.go:9"]);
 }
 
 #[test]

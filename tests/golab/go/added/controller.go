@@ -1,12 +1,12 @@
-// Appended to the file with the controller's Clerk.Query, in the program of the sharded store.
+// Added to the controller's package, so that the driver can make clerks of the store without a
+// controller: see skipClerks.
 
 package controller
 
-// GolabSkipsQuery makes the next Query return the first configuration, without a call.
-var GolabSkipsQuery bool
+// GolabQueriesToSkip is the number of calls of Query that return the first configuration at once.
+var GolabQueriesToSkip int
 
 func golabSkipsQuery() bool {
-	skips := GolabSkipsQuery
-	GolabSkipsQuery = false
-	return skips
+	GolabQueriesToSkip--
+	return GolabQueriesToSkip >= 0
 }

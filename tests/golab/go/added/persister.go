@@ -2,12 +2,12 @@
 
 package persister
 
-// golabLook is called after each method of a Persister, because solutions add their own.
+// golabLook is called after each exported method of a Persister, because solutions add their own.
 var golabLook = func() {}
 
 // GolabPersister returns a Persister with these contents, and a function that shows its contents to
 // look.
-func GolabPersister(state, snapshot []byte, look func(state, snapshot []byte)) (*Persister, func()) {
+func GolabPersister(state, snapshot []byte, look func([]byte, []byte)) (*Persister, func()) {
 	ps := MakePersister()
 	ps.raftstate, ps.snapshot = state, snapshot
 	golabLook = func() { look(ps.raftstate, ps.snapshot) }

@@ -14,9 +14,9 @@ func makeEnd(name string) *labrpc.ClientEnd {
 
 func init() {
 	clerkMakers = append(clerkMakers, func(ends []*labrpc.ClientEnd) any {
-		// MakeClerk may ask for a configuration before it takes its number.
-		controller.GolabSkipsQuery = true
-		defer func() { controller.GolabSkipsQuery = false }()
+		// MakeClerk may ask for configurations before it takes its number.
+		controller.GolabQueriesToSkip = 4
+		defer func() { controller.GolabQueriesToSkip = 0 }()
 		return shardkv.MakeClerk(ends, makeEnd)
 	})
 	roles["group"] = func(start *boot) {

@@ -212,7 +212,7 @@ impl ShardLab {
         let cluster = self.cluster();
         let (world, mut limit) = (cluster.world(), cluster.setup.config.max_raft_state);
         if self.is_opaque() {
-            // The course checks no lower limit. Go's descriptions of types alone can exceed it.
+            // The course's limit is 1,000. Go's descriptions of types alone exceed a smaller one.
             limit = limit.map(|bytes| bytes.max(1_000));
         }
         let mut servers = cluster.groups.values().flatten();
