@@ -85,7 +85,7 @@ impl Remote {
     pub fn boot(cx: &mut Cx<'_>, boot: Boot<'_>) -> (Self, Vec<Record>) {
         let (run, seed) = (Run::current(), cx.rng.next_u64());
         let number = run.processes.replace(run.processes.get() + 1);
-        // Many solutions make seeds and IDs from the time, so no two clocks show the same microsecond.
+        // Solutions make seeds and IDs from the time, so no two clocks show the same microsecond.
         let origin = EPOCH + cx.rng.below(10_000) + 20_000 * number;
         let mut remote = Self {
             child: None,

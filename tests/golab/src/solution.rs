@@ -12,8 +12,9 @@ use std::process::{self, Command};
 use std::sync::OnceLock;
 use tempfile::TempDir;
 
-/// Keeps the size of new stacks fixed, and turns off preemption. `math/rand` gets the process's seed
-/// and ignores `rand.Seed`, because the course's servers share one generator and never draw the same.
+/// Keeps the size of new stacks fixed, and turns off preemption. `math/rand` gets the process's
+/// seed and ignores `rand.Seed`, because the course's servers share one generator, and so draw
+/// different numbers.
 const GODEBUG: &str = "adaptivestackstart=0,asyncpreemptoff=1,randautoseed=1,randseednop=1";
 
 pub enum Source {
@@ -141,10 +142,10 @@ impl Program {
             }
         }
         if counted.contains(&"request") && !counted.contains(&"field") {
-            return Err("the requests of different clerks differ only by a global variable, such as \
-                        a counter. In golab, each clerk is a process of its own, so their IDs would \
-                        collide. Give each clerk an ID from nrand(), and send it with each request"
-                .to_string());
+            let why = "the requests of different clerks differ only by a global variable, such as \
+                       a counter. In golab, each clerk is a process of its own, so their IDs would \
+                       collide. Give each clerk an ID from nrand(), and send it with each request";
+            return Err(why.to_string());
         }
         Ok(counted.contains(&"field"))
     }
