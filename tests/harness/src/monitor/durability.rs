@@ -12,6 +12,7 @@
 //! 1. An entry is applied, and its client gets a reply. After the crash, a majority lacks the entry,
 //!    or is in an earlier term, in which a deposed leader replaces it. That majority elects a leader.
 //! 2. A server leads. After the crash, a majority is free to vote for another one in the same term.
+//!    That is harmless if each term belongs to one server.
 
 use crate::property::Unsafe;
 use crate::{Outcome, ensure};

@@ -333,6 +333,7 @@ impl ManualCluster {
         let Some(sent) = self.new[leader][follower].last().cloned() else { return Ok(()) };
         self.deliver(&sent)?;
         let (old, term) = (self.history[leader].len(), self.status(leader).term);
+        let is_outdated = self.status(follower).term > term;
         for _ in 0..20 {
             self.let_time_pass(follower, Config::default().heartbeat)?;
             self.deliver(&sent)?;
@@ -341,6 +342,11 @@ impl ManualCluster {
             // Its network may drop the copies of a request.
             return Ok(());
         }
+        ensure!(
+            !is_outdated,
+            self.lab.or_unreached(NoProgress::StableLeader),
+            "n{follower} has campaigned in a later term than that of leader n{leader}"
+        );
         let asks = |it: &Rc<Sent>| it.from() == follower && it.message.kind() == Kind::Request;
         // Outside the lab, a follower's request can also ask for entries.
         let has_campaigned = self.lab.is_of_lab() || self.status(follower).term > term;

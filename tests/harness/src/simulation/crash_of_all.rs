@@ -6,11 +6,14 @@ use crate::monitor::{CommittedLog, Digest, PersistentState, digest};
 use crate::node::Node;
 use crate::property::Unsafe;
 use crate::{Failure, Outcome};
-use labrpc::{NodeId, Persister, World};
+use labrpc::{Context, NodeId, Notes, Persister, Process, Rng, World};
 use raft::{Index, LogId, Term};
 
 /// Booting a server with this many bytes of Raft state takes about as long as a step.
 const BYTES_PER_STEP: usize = 128;
+
+/// A server that wakes up every few milliseconds has campaigned twice after this many wake-ups.
+const MAX_WAKEUPS: usize = 500;
 
 /// What a server would have after a crash.
 struct Rebooted {
@@ -68,6 +71,25 @@ fn life_of(world: &World<Node>, id: NodeId) -> (u32, bool) {
     (world.life(id), world.node(id).is_some())
 }
 
+/// Returns whether a copy of a server leaves out terms when it campaigns alone. Each term may then
+/// belong to one server, which never has a rival in it.
+fn skips_terms(world: &World<Node>, id: NodeId) -> bool {
+    let term = |node: &Node| node.replica().map_or(0, |it| it.status().term.get());
+    let (mut copy, mut disk) = world.boot_copy(id);
+    let (mut rng, mut outbox, mut notes) = (Rng::new(0), Vec::new(), Notes::off());
+    let (first, mut now) = (term(&copy), world.clock(id));
+    for _ in 0..MAX_WAKEUPS {
+        let before = term(&copy);
+        let Some(wakeup) = copy.next_wakeup() else { break };
+        now = now.max(wakeup);
+        copy.on_wakeup(&mut Context::new(id, now, &mut rng, &mut disk, &mut outbox, &mut notes));
+        if term(&copy).saturating_sub(first) > 1 {
+            return term(&copy).saturating_sub(before) > 1;
+        }
+    }
+    false
+}
+
 /// Checks a cluster in which a server has sent a message while its memory and its disk differed.
 pub(super) struct CrashOfAll {
     /// Each server, and what it would have after a crash, unless it has written since.
@@ -114,7 +136,10 @@ impl CrashOfAll {
         let Some(term) = status.filter(|it| it.is_leader).map(|it| it.term) else { return Ok(()) };
         for &(rival, _) in self.servers.iter().filter(|(id, _)| *id != leader) {
             let harm = || format!("a second leader of {term}, which {leader} leads");
-            self.forbid_majority(world, &|it| it.may_vote_for(rival, term), &harm)?;
+            let outcome = self.forbid_majority(world, &|it| it.may_vote_for(rival, term), &harm);
+            if outcome.is_err() && !skips_terms(world, rival) {
+                return outcome;
+            }
         }
         Ok(())
     }

@@ -58,6 +58,11 @@ fn an_outside_raft_needs_no_view_and_may_repair_logs_slowly() {
 }
 
 #[test]
+fn a_raft_whose_terms_have_owners_needs_no_saved_vote() {
+    assert_eq!(failures(&run_all(&outside(Design::OwnsTerms, None), Monitors::On)), [""; 0]);
+}
+
+#[test]
 fn a_declared_lack_of_a_disk_or_of_snapshots_skips_scenarios_but_none_in_grading() {
     DECLARED.set(&[Freedom::NoDisk, Freedom::NoSnapshots]);
     let lacking = catalogue(Design::Figure2, None);

@@ -8,7 +8,8 @@ use raft::{Index, LogId};
 
 impl PaperRaft {
     pub(super) fn save_term_and_vote(&self, cx: &mut Cx<'_>) {
-        cx.disk.save_state(&labgob::encode(&(self.term, self.voted_for)));
+        let vote = self.voted_for.filter(|_| self.design != Design::OwnsTerms);
+        cx.disk.save_state(&labgob::encode(&(self.term, vote)));
         recorder::on_write(cx, "term and vote");
     }
 

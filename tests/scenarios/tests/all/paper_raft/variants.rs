@@ -38,6 +38,8 @@ pub enum Design {
     SavesVoteLate,
     /// After a restart, a server grants no vote in its term, as if it had voted for itself.
     AbstainsAfterRestart,
+    /// Each term belongs to one server, which alone may campaign in it. So no vote is saved.
+    OwnsTerms,
     /// A server starts without its term, its vote and its log.
     HasNoDisk,
     /// `view` returns `None`.
