@@ -61,19 +61,19 @@ impl Overlay {
     /// Names the replaced files in a message of Go, which names their copies. A `//line` comment
     /// would do that too, but Go 1.24 then ignores the file's version of the language.
     fn with_original_names(&self, message: &str, sources: &Path) -> String {
-        let mut lines = Vec::new();
-        for line in message.lines() {
-            let (place, rest) = line.split_once(':').unwrap_or_default();
+        let mut named = String::new();
+        for part in message.split_inclusive('\n').flat_map(|line| line.split_inclusive(" at ")) {
+            let (place, rest) = part.split_once(':').unwrap_or_default();
             let is_copy =
                 |copy: &Path| copy.file_name().is_some_and(|it| Path::new(place).ends_with(it));
-            lines.push(match self.replacements.iter().find(|(_, copy)| is_copy(copy)) {
+            named += &match self.replacements.iter().find(|(_, copy)| is_copy(copy)) {
                 Some((file, _)) => {
                     format!("{}:{rest}", file.strip_prefix(sources).unwrap_or(file).display())
                 }
-                None => line.to_string(),
-            });
+                None => part.to_string(),
+            };
         }
-        lines.join("\n")
+        named
     }
 }
 
@@ -213,12 +213,11 @@ fn change_labrpc(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
 fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
     let folder = course.sources.join(course.persister_package());
     let file = folder.join("persister.go");
-    // An unexported method may do only half of a `Save`.
-    let is_exported = |line: &str| {
-        let name = line.split_once("*Persister) ").map_or("", |(_, name)| name);
-        line.starts_with("func") && name.starts_with(char::is_uppercase)
-    };
-    let changed = with_first_statement(&read_source(&file)?, is_exported, "defer golabLook()");
+    let source = read_source(&file)?;
+    // An unexported method that this file calls may do only half of a `Save`.
+    let is_whole =
+        |name: &str| name.starts_with(char::is_uppercase) || !source.contains(&format!(".{name}("));
+    let changed = with_first_statement(&source, "Persister", is_whole, "defer golabLook()");
     if !changed.contains("golabLook") {
         return Err(restore(&file, "methods of Persister"));
     }
@@ -250,7 +249,8 @@ fn change_solution(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(
         let skips_queries = lab == Lab::Shards && entry.file_name() == controller;
         if skips_queries {
             let added = include_str!("../go/added/controller.go");
-            let added = added.replace("package controller", &format!("package {controller}"));
+            let name = package.split_whitespace().nth(1).unwrap_or(controller);
+            let added = added.replace("package controller", &format!("package {name}"));
             overlay.put(folder.join("golab.go"), &added)?;
         }
         for file in go_files(&folder) {
@@ -258,9 +258,8 @@ fn change_solution(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(
             let Ok(source) = read_source(&file) else { continue };
             let mut changed = with_early_types(&source, &package);
             if skips_queries {
-                let is_query = |it: &str| it.starts_with("func") && it.contains("Clerk) Query(");
                 let skip = "if golabSkipsQuery() { return Config{} }";
-                changed = with_first_statement(&changed, is_query, skip);
+                changed = with_first_statement(&changed, "Clerk", |name| name == "Query", skip);
             }
             if changed.trim_end() != source.trim_end() {
                 overlay.put(file, &changed)?;
@@ -285,24 +284,41 @@ fn with_early_types(source: &str, package: &str) -> String {
         let has_both_forms =
             ["", "&"].iter().all(|it| package.contains(&format!("Register({it}{name}{{")));
         if is_name && is_global && !has_both_forms {
-            changed += &format!("\nfunc init() {{ {line} }}\n");
+            changed.extend(["\nfunc init() { ", line, " }\n"]);
         }
     }
     changed
 }
 
-/// Adds a statement to the functions whose first lines are chosen. All lines keep their numbers.
-fn with_first_statement(source: &str, is_chosen: impl Fn(&str) -> bool, statement: &str) -> String {
+/// Adds a statement to the methods of a type whose names are chosen. All lines keep their numbers.
+fn with_first_statement(
+    source: &str,
+    receiver: &str,
+    is_chosen: impl Fn(&str) -> bool,
+    statement: &str,
+) -> String {
     let mut changed = String::new();
     for line in source.lines() {
-        if is_chosen(line) {
-            changed += &line.replacen(" {", &format!(" {{ {statement};"), 1);
+        // A parameter can have the type `interface{}`.
+        let mut ends = line.match_indices('{').map(|(at, _)| at + 1);
+        if method_name(line, receiver).is_some_and(&is_chosen)
+            && let Some(body) = ends.find(|at| !line[*at..].starts_with('}'))
+        {
+            changed.extend([&line[..body], statement, ";", &line[body..]]);
         } else {
             changed += line;
         }
         changed.push('\n');
     }
     changed
+}
+
+/// Returns the name of the method that begins in this line, if it belongs to the type `receiver`.
+fn method_name<'a>(line: &'a str, receiver: &str) -> Option<&'a str> {
+    let (before, after) =
+        line.strip_prefix("func")?.trim_start().strip_prefix('(')?.split_once(')')?;
+    let (name, _parameters) = after.split_once('(')?;
+    (before.trim_end().rsplit([' ', '*']).next() == Some(receiver)).then_some(name.trim())
 }
 
 fn add_driver(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {

@@ -352,6 +352,8 @@ fn a_lab_that_is_broken_or_unfinished_stops_no_other() {
         &text,
         &["kvraft doesn't compile:", "\nkvraft/server.go:4:", "\"os\" imported and not"],
     );
+    edit(&copy, "kvraft/server.go", ") Get(", ") Get() {}\nfunc (kv *KVServer) Get(");
+    assert_has(&golab(copy.path(), &[], "run 3a", 2), &["already declared at kvraft/server.go:"]);
     let text = golab(copy.path(), &[], "run 4b", 2);
     assert_has(&text, &["shardkv isn't written yet: its handler Get is empty"]);
     edit_package(&copy, "shardctrler", |it| it.replace("MakeClerk", "NewClerk"));
@@ -383,8 +385,15 @@ fn untidy_but_correct_code_passes() {
         for range 2 { shardctrler.MakeClerk(ends).Query(-1) }; clerk := makeClerk(ends, end)
         clerks++; clerk.id.Client = clerks; return clerk }";
     add("shardkv", r#""6.5840/labrpc"; "6.5840/shardctrler""#, code);
-    edit(&copy, "shardctrler/client.go", "func (ck *Clerk) Query(", "func(ck *Clerk) Query(");
-    add("shardctrler", "", "/*\nfunc (ck *Clerk) Query(num int) Config {\n*/");
+    edit(&copy, "shardctrler/client.go", "func (ck *Clerk) Query(", "func(ck *Clerk)Query(");
+    edit(&copy, "shardctrler/client.go", "int) Config {", "int)Config{");
+    let others = "type oldClerk int\nfunc (oldClerk) Query() int { return 0 }
+        /*\nfunc (ck *Clerk) Query(num int) Config {\n*/";
+    add("shardctrler", "", others);
+    edit_package(&copy, "shardctrler", |it| it.replace("package shardctrler", "package master"));
+    edit_package(&copy, "shardkv", |it| {
+        it.replace("\"6.5840/shardctrler\"", "shardctrler \"6.5840/shardctrler\"")
+    });
     assert_passes(&copy, "concurrent1_4b --seeds 1");
 }
 
@@ -437,6 +446,25 @@ fn all_changes_of_the_persister_survive() {
         edit(&copy, "raft/raft.go", "rf.persister.Save(codec.Encode(saved), rf.snapshot)", save);
         assert_passes(&copy, "persist1_2c --seeds 1");
     }
+}
+
+#[test]
+fn a_crash_can_come_between_two_methods_of_the_persister_but_not_inside_one() {
+    let copy = or_skip!(copy_of_course());
+    let halves = "func (ps *Persister) setState(state []byte) { ps.raftstate = state }
+func (ps *Persister) setSnapshot(snapshot []byte) { ps.snapshot = snapshot }\n// Save ";
+    edit(&copy, "raft/persister.go", "// Save ", halves);
+    let save = "rf.persister.Save(codec.Encode(saved), rf.snapshot)";
+    let in_turn =
+        "rf.persister.setState(codec.Encode(saved)); rf.persister.setSnapshot(rf.snapshot)";
+    edit(&copy, "raft/raft.go", save, in_turn);
+    let text = golab(copy.path(), &[], "run snapshot_crashes_3x --fail-fast", 1);
+    assert_has(&text, &["linearizability"]);
+
+    edit(&copy, "raft/raft.go", in_turn, save);
+    let both = "ps.raftstate, ps.snapshot = bytes.Clone(state), bytes.Clone(snapshot)";
+    edit(&copy, "raft/persister.go", both, "ps.setState(state); ps.setSnapshot(snapshot)");
+    assert_passes(&copy, "snapshot_crashes_3x --seeds 2");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 package persister
 
-// golabLook is called after each exported method of a Persister, because solutions add their own.
+// golabLook is called after the methods of a Persister, because solutions add their own.
 var golabLook = func() {}
 
 // GolabPersister returns a Persister with these contents, and a function that shows its contents to
