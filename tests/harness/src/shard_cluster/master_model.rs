@@ -45,7 +45,8 @@ pub fn fewest_moves(before: &[Option<Gid>], groups: impl ExactSizeIterator<Item 
 pub struct Configs(Vec<Rc<Era>>);
 
 /// Consecutive configurations with the same groups. The first of them is configuration 0, or the
-/// result of a join or a leave. The others are the results of moves.
+/// result of a join or a leave. The others are the results of moves. Without strict [`Rules`], a
+/// move begins an era too.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Era {
     /// The number of the era's first configuration.

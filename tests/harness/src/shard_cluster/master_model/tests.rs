@@ -60,12 +60,16 @@ fn mirrored() -> impl FnMut(&Op) -> Reply {
 }
 
 fn is_accepted(history: &[(Op, Reply)]) -> bool {
+    is_accepted_by(&MasterModel { shards: SHARDS }, history)
+}
+
+fn is_accepted_by(model: &impl Model<Op = Op, Ret = Reply>, history: &[(Op, Reply)]) -> bool {
     let operation = |(place, (op, reply)): (usize, &(Op, Reply))| {
         let at = 2 * place as u64;
         Operation::completed(0, op.clone(), at, at + 1, reply.clone())
     };
     let history: Vec<_> = history.iter().enumerate().map(operation).collect();
-    let report = check(&MasterModel { shards: SHARDS }, &history, 1_000_000);
+    let report = check(model, &history, 1_000_000);
     report.verdict == Verdict::Linearizable
 }
 
@@ -265,6 +269,20 @@ fn a_group_that_returns_with_other_servers_may_be_refused() {
         let mut history = replies(&[join(&[1]), leave(&[1])], reference());
         history.push((back.clone(), reply));
         assert_eq!(is_accepted(&history), is_right);
+    }
+}
+
+#[test]
+fn a_move_that_swaps_breaks_a_rule_but_a_lost_move_is_unsafe() {
+    let safety = Rules { model: MasterModel { shards: SHARDS }, is_strict: false };
+    let ops = [join(&[1]), join(&[2]), give(0, 2), give(0, 1), LATEST, give(0, 2), LATEST];
+    for is_lost in [false, true] {
+        let mut history = replies(&ops, reference());
+        let Some((_, Reply::Config(last))) = history.last_mut() else { panic!("no configuration") };
+        let other = last.shards.iter().rposition(|it| *it == Some(gid(2))).unwrap();
+        last.shards[if is_lost { 0 } else { other }] = Some(gid(1));
+        assert!(!is_accepted(&history));
+        assert_eq!(is_accepted_by(&safety, &history), !is_lost);
     }
 }
 
