@@ -33,6 +33,12 @@ fn leader(machine: &Machine) -> u16 {
     found.unwrap()
 }
 
+/// Stops the leader, which hands over. After a crash, the election can take so long that the
+/// subscribers at the port for clients are disconnected.
+fn stop_leader(servers: &mut [KillOnDrop], leader: u16) {
+    drop(servers[usize::from(leader) - 1].0.stdin.take());
+}
+
 #[test]
 fn clients_find_the_leader_and_hear_of_the_next_one() {
     let machine = Machine::new();
@@ -55,7 +61,7 @@ fn clients_find_the_leader_and_hear_of_the_next_one() {
     let mut other = machine.client(follower % 3 + 1);
     other.expect(&[("SUBSCRIBE +switch-master", "subscribe")]);
 
-    servers.remove(usize::from(leader) - 1);
+    stop_leader(&mut servers, leader);
     let port = machine.port(master(&machine, follower, leader));
     // A name that the servers have shared may come first.
     while !other.answer().starts_with("message +switch-master cache ") {}
@@ -159,7 +165,7 @@ fn servers_share_the_names_that_they_learn_and_refuse_those_that_they_cannot_ann
     listener.expect(&[("SUBSCRIBE +switch-master", "subscribe")]);
     // Each report of the follower is a round, and follows the answer to the one before.
     assert!(wait_for(60, || asked.figure("rounds") > 4));
-    servers.remove(usize::from(leader) - 1);
+    stop_leader(&mut servers, leader);
     assert!(listener.answer().starts_with("message +switch-master app-0 "));
 }
 
