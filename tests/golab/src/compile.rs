@@ -61,19 +61,19 @@ impl Overlay {
     /// Names the replaced files in a message of Go, which names their copies. A `//line` comment
     /// would do that too, but Go 1.24 then ignores the file's version of the language.
     fn with_original_names(&self, message: &str, sources: &Path) -> String {
-        let mut named = String::new();
+        let mut parts = Vec::new();
         for part in message.split_inclusive('\n').flat_map(|line| line.split_inclusive(" at ")) {
             let (place, rest) = part.split_once(':').unwrap_or_default();
             let is_copy =
                 |copy: &Path| copy.file_name().is_some_and(|it| Path::new(place).ends_with(it));
-            named += &match self.replacements.iter().find(|(_, copy)| is_copy(copy)) {
+            parts.push(match self.replacements.iter().find(|(_, copy)| is_copy(copy)) {
                 Some((file, _)) => {
                     format!("{}:{rest}", file.strip_prefix(sources).unwrap_or(file).display())
                 }
                 None => part.to_string(),
-            };
+            });
         }
-        named
+        parts.concat()
     }
 }
 

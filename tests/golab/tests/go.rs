@@ -114,7 +114,7 @@ fn the_correct_services_pass() {
 }
 
 /// Each mistake, scenarios that find it within the default seeds, and parts of the report.
-const MISTAKES: [(&str, &str, &[&str]); 15] = [
+const MISTAKES: [(&str, &str, &[&str]); 14] = [
     ("stale_win", "late_messages_2x restless_links_2x any_order_2x", &["election safety"]),
     ("start_gap", "any_order_2x", &["any_order_2x failed"]),
     ("two_appliers", "unreliable_agree_2c", &["apply order"]),
@@ -129,7 +129,6 @@ const MISTAKES: [(&str, &str, &[&str]); 15] = [
         "fail_agree_2b",
         &["panics: runtime error: index out of range", "raft/follower.go:"],
     ),
-    ("spins", "initial_election_2a", &["endless loop", ": (*Raft).becomeLeader"]),
     ("fatal", "rejoin_2b", &["has ended (exit status: 1). Its last output:"]),
     ("no_sessions", "lost_answer_3x", &["linearizability"]),
     ("map_order", "multi_4a", &["same on all servers"]),
@@ -143,6 +142,15 @@ fn mistakes_are_found_and_explained() {
         let arguments = format!("run {scenario} --fail-fast");
         assert_has(&golab(&course, &[("MISTAKE", mistake)], &arguments, 1), parts);
     }
+}
+
+#[test]
+fn an_endless_loop_is_found_and_its_place_is_named() {
+    let arguments = "run initial_election_2a --fail-fast";
+    let text = golab(&or_skip!(course()), &[("MISTAKE", "spins")], arguments, 1);
+    // If the process gets little CPU time, the limit by the clock comes first. It names the step.
+    let places = [": (*Raft).becomeLeader", "never returned from `on_message` with a message"];
+    assert!(text.contains("endless loop") && places.iter().any(|it| text.contains(it)), "{text}");
 }
 
 #[test]
