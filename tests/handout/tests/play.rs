@@ -82,7 +82,7 @@ impl Student {
 
     fn write_wrong_raft(&self) {
         fs::create_dir(self.lab.join("src/paper_raft")).unwrap();
-        for module in ["", "/follower", "/leader", "/variants"] {
+        for module in ["", "/disk", "/follower", "/leader", "/variants"] {
             let file = format!("paper_raft{module}.rs");
             let source = root().join("tests/scenarios/tests/all").join(&file);
             let text = fs::read_to_string(source).unwrap() + "use lab::*;\n";
@@ -95,7 +95,7 @@ impl Student {
             ("derive(Clone)", "derive(Clone, Debug)"),
             ("pub me: NodeId,", "pub me: NodeId, name: &'static str,"),
             ("me: cx.me,", "me: cx.me, name: \"<img src=x>\","),
-            ("Some(self)\n", "if crate::has(\"NO_VIEW\") { None } else { Some(self) }\n"),
+            ("self.design != Design::HasNoView", "!crate::has(\"NO_VIEW\")"),
             ("(self, up_to);", "(self, up_to); if crate::has(\"NO_SNAPSHOT\") { return; }"),
             (RIGHT, WRONG),
         ] {
