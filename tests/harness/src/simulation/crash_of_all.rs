@@ -6,7 +6,7 @@ use crate::monitor::{CommittedLog, Digest, PersistentState, digest};
 use crate::node::Node;
 use crate::property::Unsafe;
 use crate::{Failure, Outcome};
-use labrpc::{Context, NodeId, Notes, Persister, Process, Rng, World};
+use labrpc::{ManualDriver, NodeId, Persister, Process, World};
 use raft::{Index, LogId, Term};
 
 /// Booting a server with this many bytes of Raft state takes about as long as a step.
@@ -75,14 +75,14 @@ fn life_of(world: &World<Node>, id: NodeId) -> (u32, bool) {
 /// belong to one server, which never has a rival in it.
 fn skips_terms(world: &World<Node>, id: NodeId) -> bool {
     let term = |node: &Node| node.replica().map_or(0, |it| it.status().term.get());
-    let (mut copy, mut disk) = world.boot_copy(id);
-    let (mut rng, mut outbox, mut notes) = (Rng::new(0), Vec::new(), Notes::off());
-    let (first, mut now) = (term(&copy), world.clock(id));
+    let (mut copy, disk) = world.boot_copy(id);
+    let mut driver = ManualDriver { now: world.clock(id), disk, ..ManualDriver::new(id) };
+    let first = term(&copy);
     for _ in 0..MAX_WAKEUPS {
         let before = term(&copy);
         let Some(wakeup) = copy.next_wakeup() else { break };
-        now = now.max(wakeup);
-        copy.on_wakeup(&mut Context::new(id, now, &mut rng, &mut disk, &mut outbox, &mut notes));
+        driver.now = driver.now.max(wakeup);
+        copy.on_wakeup(&mut driver.cx());
         if term(&copy).saturating_sub(first) > 1 {
             return term(&copy).saturating_sub(before) > 1;
         }

@@ -184,11 +184,11 @@ impl PaperRaft {
 
     fn become_candidate(&mut self, cx: &mut Cx<'_>) {
         (self.term, self.voted_for, self.role) = (self.term.next(), Some(self.me), Role::Candidate);
-        let servers = self.others.len() as u64 + 1;
-        while self.design == Design::OwnsTerms
-            && self.term.get() % servers != self.me.index() as u64
-        {
-            self.term = self.term.next();
+        if self.design == Design::OwnsTerms {
+            let servers = self.others.len() as u64 + 1;
+            while self.term.get() % servers != self.me.index() as u64 {
+                self.term = self.term.next();
+            }
         }
         self.save_term_and_vote(cx);
         self.voters.clear();

@@ -8,7 +8,7 @@ use raft::{Index, LogId};
 
 impl PaperRaft {
     pub(super) fn save_term_and_vote(&self, cx: &mut Cx<'_>) {
-        let vote = self.voted_for.filter(|_| self.design != Design::OwnsTerms);
+        let vote = if self.design == Design::OwnsTerms { None } else { self.voted_for };
         cx.disk.save_state(&labgob::encode(&(self.term, vote)));
         recorder::on_write(cx, "term and vote");
     }
