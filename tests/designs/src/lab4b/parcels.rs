@@ -17,8 +17,9 @@ use lab::kvraft::kv::Op;
 use lab::kvraft::rsm::Config;
 use lab::labrpc::{Instant, NodeId, Process};
 use lab::raft::{Applied, Consensus, Index, LogId, Raft, Term};
+use lab::shardmaster::{self, ConfigNum};
 use lab::{Catalogue, GroupInfo, GroupStatus, LabServer, RecordingRaft, labgob};
-use mistakes::SENDS_ONCE;
+use mistakes::{CONFIGURES_ONCE, DELETES_AFTER_A_MINUTE, SENDS_ONCE};
 use state::{Command, State};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,6 +38,8 @@ struct Leader {
     next_query: Instant,
     /// When it has last pushed each parcel.
     pushed: Vec<(Label, Instant)>,
+    /// When it has last seen that no move is under way.
+    settled: Instant,
 }
 
 struct Group {
@@ -47,6 +50,8 @@ struct Group {
     applied: Index,
     snapshot: Index,
     leader: Option<Leader>,
+    /// The last configuration that this server has proposed.
+    proposed: Option<ConfigNum>,
     waiting: BTreeMap<LogId, (NodeId, RequestId)>,
 }
 
@@ -64,6 +69,7 @@ impl Variant for Group {
             applied: Index::BEFORE_FIRST,
             snapshot: Index::BEFORE_FIRST,
             leader: None,
+            proposed: None,
             waiting: BTreeMap::new(),
         };
         server.apply(cx);
@@ -78,6 +84,16 @@ impl Group {
             return None;
         }
         cx.within(Message::Raft, |cx| self.raft.propose(cx, &labgob::encode(command))).ok()
+    }
+
+    fn on_config(&mut self, cx: &mut Cx<'_>, config: shardmaster::Config) {
+        let num = Some(config.num);
+        if CONFIGURES_ONCE.is_active() && self.proposed == num {
+            return;
+        }
+        if self.propose(cx, &Command::Configure(config)).is_some() {
+            self.proposed = num;
+        }
     }
 
     fn on_request(&mut self, cx: &mut Cx<'_>, clerk: NodeId, id: RequestId, op: Op) {
@@ -129,12 +145,18 @@ impl Group {
         }
         let mut leader = previous.unwrap_or_else(|| {
             self.propose(cx, &Command::Noop);
-            Leader { term: status.term, next_query: cx.now, pushed: Vec::new() }
+            Leader { term: status.term, next_query: cx.now, pushed: Vec::new(), settled: cx.now }
         });
         if leader.next_query <= cx.now {
             leader.next_query = cx.now + QUERY_INTERVAL;
             if self.state.is_settled() {
+                leader.settled = cx.now;
                 self.master.maybe_query(cx, Some(self.state.config.num.next()));
+            } else if DELETES_AFTER_A_MINUTE.is_active()
+                && leader.settled + Duration::from_secs(60) <= cx.now
+                && let Some(&(label, _)) = leader.pushed.first()
+            {
+                self.propose(cx, &Command::Delete(label));
             }
         }
         leader.pushed.retain(|(_, at)| cx.now < *at + PUSH_INTERVAL || SENDS_ONCE.is_active());
@@ -163,7 +185,7 @@ impl Process for Group {
             Message::Master(_) => {
                 self.master.on_message(cx, from, message);
                 if let Some(config) = self.master.take_config() {
-                    self.propose(cx, &Command::Configure(config));
+                    self.on_config(cx, config);
                 }
             }
             Message::Numbered(num, id, _) if num != self.state.config.num => {

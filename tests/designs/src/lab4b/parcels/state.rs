@@ -1,6 +1,8 @@
 //! The replicated state of a group, and the commands that change it.
 
-use super::mistakes::{DELETES_ANY_PARCEL, READS_PARCELS};
+use super::mistakes::{
+    DELETES_ANY_PARCEL, FORGETS_IDLE_CLERKS, INSTALLS_UNCHECKED, PACKS_SOME_CLERKS, READS_PARCELS,
+};
 use crate::harmless::SENDS_IN_PARTS;
 use crate::lab4a::RequestId;
 use crate::lab4b::Reply;
@@ -14,6 +16,14 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 type Values = BTreeMap<String, String>;
+
+/// The last write of a clerk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Session {
+    seq: Seq,
+    shard: Shard,
+    num: ConfigNum,
+}
 
 /// Names a parcel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +40,7 @@ pub(in crate::lab4b) struct Parcel {
     pub to: Gid,
     /// The values are [packed](pack).
     shards: BTreeMap<Shard, Values>,
-    table: BTreeMap<ClientId, Seq>,
+    table: BTreeMap<ClientId, Session>,
 }
 
 /// Turns values into another form and back, as compression would.
@@ -55,8 +65,7 @@ pub(super) struct State {
     shards: BTreeMap<Shard, Values>,
     awaited: BTreeSet<Shard>,
     parcels: Vec<Parcel>,
-    /// The last write of each clerk.
-    table: BTreeMap<ClientId, Seq>,
+    table: BTreeMap<ClientId, Session>,
 }
 
 impl State {
@@ -110,7 +119,8 @@ impl State {
         {
             label.num = self.config.num;
         }
-        if !self.accepts(&command) {
+        let is_unchecked = matches!(command, Command::Install(_)) && INSTALLS_UNCHECKED.is_active();
+        if !self.accepts(&command) && !is_unchecked {
             return Reply::WrongGroup;
         }
         match command {
@@ -136,15 +146,16 @@ impl State {
         if let Some(value) = self.read_parcel(&op) {
             return value;
         }
-        let values = self.shards.entry(shard_of(op.key(), self.config.shards.len())).or_default();
-        let is_repeat = self.table.get(&id.client).is_some_and(|last| id.seq <= *last);
+        let shard = shard_of(op.key(), self.config.shards.len());
+        let values = self.shards.entry(shard).or_default();
+        let is_repeat = self.table.get(&id.client).is_some_and(|last| id.seq <= last.seq);
         match op {
             Op::Get { key } => return values.get(&key).cloned().unwrap_or_default(),
             _ if is_repeat => return String::new(),
             Op::Put { key, value } => drop(values.insert(key, value)),
             Op::Append { key, value } => values.entry(key).or_default().push_str(&value),
         }
-        self.table.insert(id.client, id.seq);
+        self.table.insert(id.client, Session { seq: id.seq, shard, num: self.config.num });
         String::new()
     }
 
@@ -174,7 +185,14 @@ impl State {
                 let label = Label { is_last_part: false, ..label };
                 self.parcels.push(Parcel { label, to, shards, table: BTreeMap::new() });
             }
-            self.parcels.push(Parcel { label, to, shards, table: self.table.clone() });
+            let mut table = self.table.clone();
+            if PACKS_SOME_CLERKS.is_active() {
+                table.retain(|_, last| shards.contains_key(&last.shard));
+            }
+            self.parcels.push(Parcel { label, to, shards, table });
+        }
+        if FORGETS_IDLE_CLERKS.is_active() {
+            self.table.retain(|_, last| next.num.get() < last.num.get() + 30);
         }
         self.config = next;
     }
@@ -186,9 +204,9 @@ impl State {
                 self.awaited.remove(&shard);
             }
         }
-        for (client, seq) in parcel.table {
-            let last = self.table.entry(client).or_default();
-            *last = seq.max(*last);
+        for (client, session) in parcel.table {
+            let last = self.table.entry(client).or_insert(session);
+            *last = session.max(*last);
         }
     }
 
