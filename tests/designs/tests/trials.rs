@@ -77,7 +77,7 @@ fn the_chapter_quotes_a_story_of_the_adversary() {
     let quoted = chapter.lines().skip_while(|it| !it.starts_with("What happened"));
     let quoted: Vec<_> = quoted.take_while(|it| *it != "```").collect();
     let (status, text) =
-        designs("lab3_single --mistake kv_leader_trusts_index run adversary_3x --seed 1");
+        designs("lab3_single --mistake kv_leader_trusts_index run adversary_3x --seed 9");
     let story = quoted.join("\n             ");
     assert!(status == 1 && quoted.len() > 5 && text.contains(&story), "{text}");
 }

@@ -62,6 +62,16 @@ pub fn add_note(trace: &mut Vec<Record>, note: Record) {
     }
 }
 
+/// Returns the bytes that a message has on the network.
+pub fn encoded(message: &crate::node::AnyMessage) -> Vec<u8> {
+    message.encoded()
+}
+
+/// Raises the limit on a run's simulated time.
+pub fn add_time(simulation: &mut Simulation, time: std::time::Duration) {
+    simulation.add_time(time);
+}
+
 /// Returns whether a run with this counter is stopped where an earlier run has hung.
 pub fn will_stop(progress: &ProgressCounter) -> bool {
     progress.stop.is_some()

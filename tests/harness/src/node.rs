@@ -182,9 +182,13 @@ impl AnyMessage {
 
     /// Returns how many bytes the message has on the network.
     pub fn encoded_len(&self) -> usize {
+        self.encoded().len()
+    }
+
+    pub(crate) fn encoded(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.0.encode(&mut bytes);
-        bytes.len()
+        bytes
     }
 
     /// Returns the codec of an implementation whose messages are of type `M`.

@@ -167,6 +167,10 @@ impl Simulation {
         self.world.set_trace(Trace::off());
     }
 
+    pub(crate) fn add_time(&mut self, time: Duration) {
+        self.limits.time += time;
+    }
+
     /// Adds an observer of every step.
     pub fn add_observer(&mut self, observer: Box<dyn StepObserver>) {
         self.observers.push(observer);

@@ -1,15 +1,16 @@
 //! An adversary that knows no design: many short runs on groups of three servers, in which the
 //! seed chooses the load and the faults.
 //!
-//! The adversary sees who leads and who sends to whom, but never looks into a message or a state.
+//! The adversary sees who leads, who writes to its disk and who sends to whom. It can tell equal
+//! messages from different ones, but never looks into a message or a state.
 //! A run fails only if a monitor does, if the clients' history is wrong, if an invariant of the
 //! chapter is broken, or if a client stays stuck after all faults have ended.
 //!
 //! | module | job |
 //! |---|---|
 //! | [`load`] | draws the keys, the values and the mix of operations |
-//! | [`moves`] | draws large moves, such as deposing a leader, and nests them |
-//! | [`step`], [`executor`] | the small steps of which moves consist |
+//! | [`moves`] | draws round trips, such as that of a shard, and what is pending meanwhile |
+//! | [`step`], [`executor`] | the small steps of which trips consist |
 //! | [`service`] | the clients and the invariants of each lab |
 //! | [`tap`] | keeps the messages that can arrive again |
 //! | [`story`] | says what has happened |
@@ -49,9 +50,9 @@ const MAX_FAILURES: usize = 5;
 const MAX_UNDECIDED: usize = 2;
 
 /// The search and the shrinking end after this many steps of the simulator, which take a few
-/// seconds. The reference solutions need a tenth of the search's steps.
+/// seconds. The reference solutions need a seventh of the search's steps.
 const SEARCH_STEPS: u64 = 1_500_000;
-const SHRINK_STEPS: u64 = 500_000;
+const SHRINK_STEPS: u64 = 1_000_000;
 
 /// Makes a single run. It is the script of the scenario, for which [`run`] makes many.
 pub async fn one_run<C: Testbed>(lab: Script<C>, subject: Subject<C>) -> Outcome {
@@ -79,7 +80,7 @@ async fn script<C: Testbed>(
             executor.execute(step).await;
         }
     } else {
-        Mover::new(&mut executor, rng).play().await;
+        Mover::new(&mut executor, rng).play(subject.dimensions).await;
     }
     executor.finish().await
 }
@@ -93,8 +94,8 @@ pub fn run<C: Testbed>(
     seed: u64,
     options: &Options,
 ) -> Report {
-    let run = |seed, steps: Option<Vec<Numbered>>, options: &Options| {
-        let load = Rc::new(Load::draw(seed, subject.max_raft_states));
+    let run = |load: Rc<Load>, steps: Option<Vec<Numbered>>, options: &Options| {
+        let seed = load.seed;
         let cluster = Scenario { max_raft_state: load.max_raft_state, ..scenario };
         let testbed = |options: &Options| C::of_scenario(implementation, &cluster, seed, options);
         let story = Rc::new(Story::new(load.max_raft_state));
@@ -104,26 +105,26 @@ pub fn run<C: Testbed>(
             let story = untold.take().unwrap_or_default();
             Box::pin(script(lab, subject, Rc::clone(&load), steps.clone(), story))
         });
-        Run { report, story }
+        Run { report, load, story }
     };
     // Only the run that is shown needs a trace. But a run that hangs can't be repeated.
     let mut untraced = options.clone();
     if !options.progress.as_ref().is_some_and(will_stop) {
         (untraced.trace, untraced.record_states) = (Trace::off(), false);
     }
-    let runner = |seed, steps| run(seed, steps, &untraced);
+    let runner = |load, steps| run(load, steps, &untraced);
     let mut sums = Report::empty(scenario, seed);
-    let mut shown = search(&mut sums, subject.runs, &runner);
+    let mut shown = search(&mut sums, subject.loads(seed), &runner);
     if (options.trace.is_on() || options.record_states) && shown.property() != Some(ENDLESS) {
         if shown.property().is_some() {
             shown = shrink(&mut sums, shown, &runner);
         }
-        let traced = run(shown.report.seed, Some(shown.story.steps()), options);
+        let traced = run(Rc::clone(&shown.load), Some(shown.story.steps()), options);
         if traced.property() == shown.property() {
             shown = traced;
         }
     }
-    let Run { mut report, story } = shown;
+    let Run { mut report, story, .. } = shown;
     if report.outcome.is_err() {
         story.add_to(&mut report);
         Report { seed, cpu: sums.cpu, fingerprint: sums.fingerprint, ..report }
@@ -135,11 +136,12 @@ pub fn run<C: Testbed>(
     }
 }
 
-/// Makes a run with a seed, and with these steps or random ones.
-type Runner<'a> = &'a dyn Fn(u64, Option<Vec<Numbered>>) -> Run;
+/// Makes a run with a load, and with these steps or random ones.
+type Runner<'a> = &'a dyn Fn(Rc<Load>, Option<Vec<Numbered>>) -> Run;
 
 struct Run {
     report: Report,
+    load: Rc<Load>,
     story: Rc<Story>,
 }
 
@@ -156,12 +158,11 @@ impl Run {
 }
 
 /// Makes random runs. Returns an unsafe one, or else the first that fails, or else the last.
-fn search(sums: &mut Report, runs: u64, runner: Runner<'_>) -> Run {
-    let mut seeds = Rng::stream(sums.seed, [12, 2, 0]);
+fn search(sums: &mut Report, loads: Vec<Load>, runner: Runner<'_>) -> Run {
     let (mut failed, mut passed, mut undecided) = (Vec::new(), None, 0);
-    sums.events.insert(PLANNED_RUNS, runs);
-    for _ in 0..runs {
-        let mut run = runner(seeds.next_u64(), None);
+    sums.events.insert(PLANNED_RUNS, loads.len() as u64);
+    for load in loads {
+        let mut run = runner(Rc::new(load), None);
         add(sums, &run.report);
         if run.property() == Some(UNDECIDED) && undecided < MAX_UNDECIDED {
             undecided += 1;
@@ -204,7 +205,7 @@ fn add(sums: &mut Report, run: &Report) {
 /// in the end single ones.
 fn shrink(sums: &mut Report, mut best: Run, runner: Runner<'_>) -> Run {
     let mut work = 0;
-    for length in [32, 16, 8, 4, 2, 1, 3, 2, 1, 1] {
+    for length in [128, 64, 32, 16, 8, 4, 2, 1, 3, 2, 1, 1] {
         // Later steps go first, because that doesn't change what the earlier ones do.
         let mut end = usize::MAX;
         while work < SHRINK_STEPS && !best.is_final() {
@@ -216,7 +217,7 @@ fn shrink(sums: &mut Report, mut best: Run, runner: Runner<'_>) -> Run {
             let start = end.saturating_sub(length);
             steps.drain(start..end);
             end = start;
-            let run = runner(best.report.seed, Some(steps));
+            let run = runner(Rc::clone(&best.load), Some(steps));
             work += run.report.totals.steps;
             sums.cpu += run.report.cpu;
             if run.property() == best.property() {

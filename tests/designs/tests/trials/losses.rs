@@ -44,6 +44,15 @@ fn the_adversary_proves_a_loss() {
     says(run, &["violates safety (no shard is lost"]);
 }
 
+/// The move is stuck before the shard is deleted.
+#[test]
+fn the_story_of_a_loss_goes_on_after_the_move_is_stuck() {
+    says(
+        "lab4b_parcels --mistake deletes_after_a_minute run adversary_4x --seed 1",
+        &["no shard is lost", "three minutes ahead", "from here on, there is no fault"],
+    );
+}
+
 #[test]
 fn shards_may_travel_in_parts_and_requests_may_have_a_configuration() {
     for oddity in [&SENDS_IN_PARTS, &NUMBERS_REQUESTS] {

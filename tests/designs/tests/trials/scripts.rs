@@ -61,6 +61,11 @@ const FOUND: &[Row] = &[
     ("lab4b_parcels", "deletes_any_parcel", "late_deletion_4x", "no shard is lost"),
     ("lab4b_parcels", "reads_parcels", "stale_client_4x", "linearizability"),
     ("lab4b_parcels", "sends_once", "old_messages_4x", "progress"),
+    ("lab4b_parcels", "packs_some_clerks", "adversary_4x", LINEARIZABILITY),
+    ("lab4b_parcels", "installs_unchecked", "adversary_4x", LINEARIZABILITY),
+    ("lab4b_parcels", "configures_once", "adversary_4x", "progress"),
+    ("lab4b_parcels", "deletes_after_a_minute", "adversary_4x", "no shard is lost"),
+    ("lab4b_parcels", "forgets_idle_clerks", "adversary_4x", LINEARIZABILITY),
 ];
 
 /// Each of these fails on two default seeds, which costs all points of the scenario.

@@ -1,10 +1,12 @@
 //! Executes the adversary's steps on a cluster, and checks the cluster afterwards.
 
+mod stretch;
+
 use super::load::{Kind, Load, Request};
 use super::service::{Caller, Layout, Service};
 use super::step::{LinkState, Links, Numbered, Speed, Step};
 use super::story::Story;
-use super::tap::{MessageId, Observer, Sent, Tap};
+use super::tap::{MessageId, Observer, Tap};
 use harness::internal::names;
 use harness::node::Node;
 use harness::property::NoProgress;
@@ -12,7 +14,7 @@ use harness::run::Testbed;
 use harness::script::{Script, Task};
 use harness::{Outcome, ensure};
 use kvsrv::Pending;
-use labrpc::{CrashPoint, HeldMessage, Network, NodeId};
+use labrpc::{CrashPoint, HeldMessage, Network, NodeId, Persister};
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,9 +29,6 @@ const RECOVERY_MS: u64 = 30_000;
 /// How long a message takes.
 const IN_FLIGHT: Range<Duration> = Network::reliable().delay;
 
-/// How many clerks of a crowd work at once.
-const WAVE: u64 = 20;
-
 /// How many late messages of one link arrive in a step. A client can have sent hundreds.
 const MAX_RELEASED: usize = 12;
 
@@ -42,10 +41,14 @@ pub struct Executor<C> {
     pub callers: Vec<Caller>,
     service: Rc<dyn Service>,
     story: Rc<Story>,
-    /// The latest operation of each caller, and then those of crowds.
+    /// The latest operation of each caller, and then those of stretches.
     tasks: Vec<Option<Task<()>>>,
     /// The messages that links have held back before their latest change.
     pub late: Vec<HeldMessage>,
+    /// The keys that only the clients of stretches use.
+    new_keys: Vec<usize>,
+    /// [`RECOVERY_MS`], plus the time for the work that stretches have piled up.
+    recovery_ms: u64,
 }
 
 impl<C: Testbed> Executor<C> {
@@ -68,8 +71,19 @@ impl<C: Testbed> Executor<C> {
         let tap = Rc::new(Tap::new(&parties));
         lab.cluster_mut().simulation_mut().add_observer(Box::new(Observer(Rc::clone(&tap))));
         let tasks = callers.iter().map(|_| None).collect();
-        let mut executor =
-            Self { lab, load, layout, tap, callers, service, story, tasks, late: Vec::new() };
+        let mut executor = Self {
+            lab,
+            load,
+            layout,
+            tap,
+            callers,
+            service,
+            story,
+            tasks,
+            late: Vec::new(),
+            new_keys: Vec::new(),
+            recovery_ms: RECOVERY_MS,
+        };
         executor.complete(executor.service.start()).await?;
         Ok(executor)
     }
@@ -88,6 +102,7 @@ impl<C: Testbed> Executor<C> {
             self.await_all().await?;
             self.read_keys().await?;
         }
+        self.read_new_keys().await;
         self.complete(self.service.check()).await
     }
 
@@ -111,18 +126,24 @@ impl<C: Testbed> Executor<C> {
     }
 
     async fn complete(&mut self, work: Pending<'static, Outcome>) -> Outcome {
-        self.tasks.push(Some(self.spawn(work)));
+        self.start_task(work);
         self.await_all().await
+    }
+
+    /// Starts work that isn't a caller's, and returns the position of its task.
+    fn start_task(&mut self, work: Pending<'static, Outcome>) -> usize {
+        self.tasks.push(Some(self.spawn(work)));
+        self.tasks.len() - 1
     }
 
     async fn await_all(&self) -> Outcome {
         for task in 0..self.tasks.len() {
             ensure!(
-                self.await_task(task, RECOVERY_MS).await,
+                self.await_task(task, self.recovery_ms).await,
                 NoProgress::Progress,
                 "{} has no result after {} s without faults",
                 self.callers.get(task).map_or("a call".to_string(), Caller::name),
-                RECOVERY_MS / 1_000
+                self.recovery_ms / 1_000
             );
         }
         Ok(())
@@ -143,40 +164,64 @@ impl<C: Testbed> Executor<C> {
         self.tasks[caller].as_ref().is_none_or(Task::is_finished)
     }
 
+    pub fn are_all_idle(&self) -> bool {
+        (0..self.tasks.len()).all(|task| self.is_idle(task))
+    }
+
+    /// Returns all nodes but the clients.
+    pub fn outsiders(&self) -> Vec<NodeId> {
+        let mut nodes = self.layout.servers();
+        nodes.extend(self.layout.configurations.iter().flat_map(|it| &it.1));
+        nodes.extend(self.callers[CLIENTS..].iter().map(|it| it.id));
+        nodes
+    }
+
+    /// Returns the size of a server's Raft state, which changes with each entry.
+    pub fn log_bytes(&self, server: NodeId) -> usize {
+        self.lab.simulation().world().disk(server).raft_state_bytes()
+    }
+
     /// Returns the server that leads the latest term, as far as servers show their terms.
     pub fn leader(&self, servers: &[NodeId]) -> Option<NodeId> {
         let leaders = servers.iter().copied().filter(|&server| self.leads(server));
         leaders.max_by_key(|&server| self.lab.status(server).map(|status| status.term))
     }
 
-    fn leads(&self, server: NodeId) -> bool {
+    pub fn leads(&self, server: NodeId) -> bool {
         self.lab.simulation().world().node(server).is_some_and(Node::is_leader)
     }
 
     pub async fn execute(&mut self, step: Numbered) {
         self.story.record(&step);
         let (number, step) = step;
-        self.tap.step.set(number);
+        self.tap.begin_step(number);
         match step {
             Step::Call { caller, kind, key, wait_ms } => {
                 self.call(caller, Request { kind, key, number });
                 self.await_task(caller, wait_ms).await;
             }
-            Step::Crowd { clerks, calls, kind } => self.crowd(clerks, calls, kind).await,
+            Step::Stretch { dimension, scale } => self.stretch(dimension, scale).await,
             Step::Wait { ms } => self.lab.sleep_ms(ms).await,
             Step::AwaitReply { caller, most_ms } => _ = self.await_task(caller, most_ms).await,
+            Step::AwaitEntry { server, most_ms } => self.await_entry(server, most_ms).await,
             Step::Catch { links, passing, quiet_ms } => self.catch(&links, passing, quiet_ms).await,
             Step::Set { links, state } => self.set(&links, state),
-            Step::Release(links) => self.release(&links),
+            Step::Release(links) => {
+                self.tell(format!("the messages that were held back {} arrive", links.text()));
+                for message in self.take_late(&links) {
+                    self.lab.deliver_held(&message);
+                }
+            }
+            Step::Trickle(links) => {
+                self.tell(format!("some messages that were held back {} arrive", links.text()));
+                let mut rng = self.load.rng(number);
+                for message in self.take_late(&links) {
+                    if rng.chance(1, 2) {
+                        self.lab.deliver_held(&message);
+                    }
+                }
+            }
             Step::Repeat(id) => self.repeat(id).await,
-            Step::Lossy(true) => {
-                self.tell("the network begins to lose and delay messages".to_string());
-                self.lab.set_network(Network::unreliable());
-            }
-            Step::Lossy(false) => {
-                self.tell("the network is reliable".to_string());
-                self.lab.set_network(Network::reliable());
-            }
             Step::Clock { node, speed } => {
                 let (ppm, text) = match speed {
                     Speed::Stopped => (-999_000, "nearly stops, so its timers don't fire".into()),
@@ -186,6 +231,7 @@ impl<C: Testbed> Executor<C> {
                 self.tell(format!("the clock of {node} {text}"));
                 self.set_drift(node, ppm);
             }
+            Step::Jump(node) => self.jump(node).await,
             Step::Elect(server) => self.elect(server).await,
             Step::Tear { server, writes } => {
                 self.tell(format!("{server} will crash in a step, after {writes} of its writes"));
@@ -232,65 +278,61 @@ impl<C: Testbed> Executor<C> {
         })));
     }
 
-    async fn crowd(&mut self, clerks: u64, calls: u64, kind: Kind) {
-        let what = if kind == Kind::Get { "reads" } else { "writes" };
-        self.tell(match clerks {
-            1 => format!("a new client makes {calls} {what}, and a read"),
-            _ => format!("each of up to {clerks} new clients {what} once, and then reads"),
-        });
-        for clerk in 1..=clerks {
-            let caller = self.service.client();
-            let key = caller.id.index();
-            self.tasks.push(Some(self.spawn(Box::pin(async move {
-                for call in 0..=calls {
-                    let kind = if call < calls { kind } else { Kind::Get };
-                    let number = 1_000 * key as u64 + call;
-                    (caller.call)(Request { kind, key, number }).end.await?;
-                }
-                Ok(())
-            }))));
-            // If the service is down, more clerks would only flood it when it is back.
-            let must_wait = clerk % WAVE == 0 || clerk == clerks;
-            if must_wait && !self.await_task(self.tasks.len() - 1, 1_500 + 35 * calls).await {
-                return;
-            }
+    /// Returns before the entry can have reached a follower.
+    async fn await_entry(&self, server: NodeId, most_ms: u64) {
+        let mut before = self.log_bytes(server);
+        let has_grown = || {
+            let now = self.log_bytes(server);
+            now > std::mem::replace(&mut before, now)
+        };
+        if self.lab.poll(2, most_ms, has_grown).await {
+            self.tell(format!("{server} adds an entry to its log"));
         }
     }
 
     async fn catch(&mut self, links: &Links, mut passing: u64, quiet_ms: u64) {
         let now = self.lab.now();
         let mut next = self.tap.messages.borrow().partition_point(|it| it.at < now);
-        let mut waited = 0;
+        let (mut waited, mut passed) = (0, None);
         while waited < quiet_ms {
-            let Some(id) = self.tap.messages.borrow().get(next).map(|it| it.id) else {
+            let Some((id, at)) = self.tap.messages.borrow().get(next).map(|it| (it.id, it.at))
+            else {
                 self.lab.sleep(IN_FLIGHT.start).await;
                 waited += IN_FLIGHT.start.as_millis() as u64;
                 continue;
             };
-            if links.contains(id.from, id.to) {
+            if links.contains(id.from, id.to) && passed != Some((id.from, at)) {
                 if passing == 0 {
-                    return self.hold(next).await;
+                    return self.hold(id.from, links).await;
                 }
-                (passing, waited) = (passing - 1, 0);
+                (passing, waited, passed) = (passing - 1, 0, Some((id.from, at)));
             }
             next += 1;
         }
     }
 
-    /// Takes a message of the tap out of the network, with the others on its link.
-    async fn hold(&mut self, position: usize) {
-        let MessageId { from, to, .. } = self.tap.messages.borrow()[position].id;
-        let was_holding = self.lab.simulation().world().links().is_clogged(from, to);
-        self.lab.world(|world| world.clog(from, to));
+    /// Takes the messages that a node has just sent on these links out of the network.
+    async fn hold(&mut self, from: NodeId, links: &Links) {
+        let mut pairs = links.pairs();
+        pairs.retain(|&(sender, to)| {
+            sender == from && !self.lab.simulation().world().links().is_clogged(from, to)
+        });
+        for &(from, to) in &pairs {
+            self.lab.world(|world| world.clog(from, to));
+        }
         self.lab.sleep(IN_FLIGHT.end).await;
-        let held = self.lab.world(|world| world.take_held(from, to));
-        if !was_holding {
+        let mut held = Vec::new();
+        for (from, to) in pairs {
+            held.append(&mut self.lab.world(|world| world.take_held(from, to)));
             self.lab.world(|world| world.unclog(from, to));
         }
-        if let Some(first) = held.first().and_then(|it| self.lab.world(|world| world.read_held(it)))
+        if let Some(first) = held.first()
+            && let Some(message) = self.lab.world(|world| world.read_held(first))
         {
             let more = if held.len() > 1 { ", and those sent with it" } else { "" };
-            self.tell(format!("a message from {from} to {to} is held back{more}: {first:?}"));
+            let to = first.receiver();
+            let text = format!("a message from {from} to {to} is held back{more}");
+            self.story.tell_message(self.lab.simulation().world(), text, message);
         }
         self.late.extend(held);
     }
@@ -321,22 +363,24 @@ impl<C: Testbed> Executor<C> {
         });
     }
 
-    fn release(&mut self, links: &Links) {
-        self.tell(format!("the messages that were held back {} arrive", links.text()));
+    /// Removes the messages that these links have held back, and returns the oldest of each link.
+    fn take_late(&mut self, links: &Links) -> Vec<HeldMessage> {
+        let mut oldest = Vec::new();
         for (from, to) in links.pairs() {
             let is_of_link = |it: &mut HeldMessage| (it.sender(), it.receiver()) == (from, to);
             let mut messages: Vec<_> = self.late.extract_if(.., is_of_link).collect();
             messages.append(&mut self.lab.world(|world| world.take_held(from, to)));
-            for message in messages.iter().take(MAX_RELEASED) {
-                self.lab.deliver_held(message);
-            }
+            messages.truncate(MAX_RELEASED);
+            oldest.append(&mut messages);
         }
+        oldest
     }
 
     async fn repeat(&self, id: MessageId) {
-        let found = self.tap.messages.borrow().iter().find(|it| it.id == id).cloned();
-        let Some(Sent { id: MessageId { from, to, .. }, message, .. }) = found else { return };
-        self.tell(format!("the network repeats a message from {from} to {to}: {message:?}"));
+        let MessageId { from, to, .. } = id;
+        let Some(message) = self.tap.find(id) else { return };
+        let text = format!("the network repeats a message from {from} to {to}");
+        self.story.tell_message(self.lab.simulation().world(), text, message.clone());
         if self.lab.world(|world| world.poke(from, |_, cx| cx.send(to, message))).is_some() {
             self.tap.messages.borrow_mut().pop();
         }
@@ -350,10 +394,21 @@ impl<C: Testbed> Executor<C> {
         let line = self.tell(format!("{server} campaigns early"));
         // It times out between two heartbeats, but has time to get the votes.
         self.set_drift(server, 11_000_000);
-        let has_won = self.lab.poll(6, 240, || self.leads(server)).await;
+        let has_won = self.lab.poll(2, 240, || self.leads(server)).await;
         self.set_drift(server, 0);
         let end = if has_won { "leads" } else { "doesn't win" };
         self.story.tell_end(self.lab.simulation().world(), line, server, end);
+    }
+
+    /// The pause is too short for an election.
+    async fn jump(&self, node: NodeId) {
+        self.tell(format!("{node} pauses, and finds its clock three minutes ahead"));
+        self.lab.world(|world| world.pause(node));
+        self.set_drift(node, 2_000_000_000);
+        self.lab.sleep_ms(90).await;
+        self.set_drift(node, 0);
+        self.lab.world(|world| world.resume(node));
+        self.lab.sleep_ms(20).await;
     }
 
     fn set_drift(&self, node: NodeId, ppm: i32) {

@@ -3,6 +3,9 @@
 use crate::random::{any_scale, pick};
 use labrpc::Rng;
 
+/// In lab 4B, their shards are the first two, the last two, and two in between.
+const PLAIN_KEYS: [[&str; 2]; 3] = [["x", "y"], ["c", "b"], ["h", "f"]];
+
 /// Keys that are easy to confuse, or to lose in a home-made encoding.
 const ODD_KEYS: [[&str; 2]; 6] = [
     ["", " "],
@@ -33,7 +36,7 @@ pub enum Kind {
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
     pub kind: Kind,
-    /// Keys from [`Load::keys`] on aren't shared by clients, and are in the shard of key 0.
+    /// Keys from [`Load::keys`] on are in the shard of a shared key.
     pub key: usize,
     /// Makes the value unique, and decides all else that the operation needs.
     pub number: u64,
@@ -48,11 +51,26 @@ pub enum Values {
     Large,
 }
 
+/// Something that a run can have much of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dimension {
+    /// The time for which faults last.
+    Outage,
+    Configurations,
+    Clerks,
+    Keys,
+    /// The operations of one clerk with one key.
+    Calls(Kind),
+}
+
 pub struct Load {
-    seed: u64,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The dimension that is a hundred times as large as usual.
+    pub stretch: Option<Dimension>,
     pub max_raft_state: Option<usize>,
-    /// The keys that clients share.
-    pub keys: Vec<String>,
+    /// The keys that clients share. The shard of the first travels most often.
+    pub keys: [&'static str; 2],
     /// The kinds of their operations. A kind can be listed several times.
     pub mix: &'static [Kind],
     pub values: Values,
@@ -70,10 +88,11 @@ impl Load {
             &[Append, Put, Get, Get],
         ];
         let rng = &mut Rng::stream(seed, [12, 0, 0]);
-        let keys = if rng.chance(1, 4) { pick(rng, &ODD_KEYS) } else { ["x", "y"] };
+        let keys = if rng.chance(1, 4) { pick(rng, &ODD_KEYS) } else { pick(rng, &PLAIN_KEYS) };
         Self {
-            seed: rng.next_u64(),
-            keys: keys[..pick(rng, &[1, 2, 2])].iter().map(ToString::to_string).collect(),
+            seed,
+            stretch: None,
+            keys,
             max_raft_state: pick(rng, max_raft_states),
             mix: pick(rng, &MIXES),
             values: match rng.below(16) {
@@ -86,18 +105,20 @@ impl Load {
 
     /// Returns random numbers that stay the same when other requests are left out.
     pub fn rng(&self, number: u64) -> Rng {
-        Rng::stream(self.seed, [number, 0, 0])
+        Rng::stream(self.seed, [12, 3, number])
     }
 
     /// Returns the key of a request. `shard_of` is the lab's way to divide keys.
     pub fn key(&self, request: Request, shard_of: &dyn Fn(&str) -> usize) -> String {
         if let Some(key) = self.keys.get(request.key) {
-            return key.clone();
+            return (*key).to_string();
         }
+        // A group can take a snapshot even while the first key's shard moves.
+        let neighbour = self.keys[usize::from(request.kind == Kind::Fill)];
         let mut key = String::new();
         for letter in 'a'..='z' {
             key = format!("{letter}{}", request.key);
-            if shard_of(&key) == shard_of(&self.keys[0]) {
+            if shard_of(&key) == shard_of(neighbour) {
                 break;
             }
         }
@@ -106,7 +127,7 @@ impl Load {
 
     pub fn value(&self, Request { kind, key, number }: Request) -> String {
         if kind == Kind::Fill {
-            return format!("{number:.<1000}");
+            return format!("{number:.<0$}", self.max_raft_state.unwrap_or(0));
         }
         if self.values == Values::Plain || key >= self.keys.len() {
             return format!("({number})");

@@ -1,105 +1,101 @@
-//! The large moves of the adversary. Most begin a fault, make other moves meanwhile, and end the
-//! fault. So a few moves make a situation that single faults would rarely reach.
+//! Draws a run as a series of *rounds*. In each, something becomes [pending](pending), and stays
+//! so during a round trip: a [shard](shards) or a [server's role](servers) leaves and comes back.
+//! Each boundary of the trip may release what is pending, and repeat old messages.
+//!
+//! Single faults, drawn one by one, would rarely meet at the same shard, server or request.
 
-mod messages;
+mod pending;
 mod servers;
+mod shards;
 
 use super::executor::{CLIENTS, Executor};
-use super::load::Kind;
+use super::load::{Dimension, Kind};
 use super::step::{LinkState, Links, Speed, Step};
 use super::tap::Sent;
-use crate::random::{any_scale, pick};
+use crate::random::pick;
 use harness::run::Testbed;
 use kvsrv::Pending;
 use labrpc::{NodeId, Rng, SimTime};
+use pending::Hold;
 
-/// No move begins after this many steps or simulated seconds.
-const MAX_STEPS: u64 = 70;
+/// No round begins after this many steps or simulated seconds.
+const MAX_STEPS: u64 = 140;
 const MAX_SECONDS: u64 = 15;
-
-/// Moves within this many others contain no further faults that last.
-const MAX_DEPTH: usize = 2;
 
 /// How long the adversary waits for a reply: longer than any timeout that the chapters allow.
 const REPLY_MS: u64 = 1_200;
 
+/// What leaves and comes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Move {
-    Calls,
-    Change,
-    Elect,
+enum Trip {
+    Shard,
+    Leader,
     Restart,
-    Repeat,
-    Crowd,
-    Silence,
-    Depose,
-    StallClient,
-    StallChange,
-    WalkChange,
-    Lag,
-    Lossy,
+    Follower,
 }
 
-/// Each move, the percentage of the runs that have it, and its weight in those runs. Some bugs
-/// appear only when other moves are off, and crowds and silence take long.
-const MOVES: [(Move, u32, usize); 13] = [
-    (Move::Calls, 100, 2),
-    (Move::Change, 90, 4),
-    (Move::Elect, 50, 1),
-    (Move::Restart, 60, 2),
-    (Move::Repeat, 60, 3),
-    (Move::Crowd, 8, 4),
-    (Move::Silence, 12, 3),
-    (Move::Depose, 70, 4),
-    (Move::StallClient, 70, 4),
-    (Move::StallChange, 80, 8),
-    (Move::WalkChange, 70, 6),
-    (Move::Lag, 40, 2),
-    (Move::Lossy, 20, 1),
-];
+/// Each trip within a group, the percentage of the runs that have it, and its weight in those runs.
+/// Some bugs appear only when other trips are off.
+const SERVER_TRIPS: [(Trip, u32, usize); 3] =
+    [(Trip::Leader, 75, 4), (Trip::Restart, 75, 4), (Trip::Follower, 50, 2)];
 
-/// Draws moves, and executes their steps.
+/// Draws rounds, and executes their steps.
 pub struct Mover<'a, C> {
     executor: &'a mut Executor<C>,
     rng: Rng,
-    /// The moves of this run, each as often as its weight says.
-    moves: Vec<Move>,
+    /// The trips of this run, each as often as its weight says.
+    trips: Vec<Trip>,
     steps: u64,
     /// [`MAX_STEPS`], plus the repeated messages, which cost little.
     max_steps: u64,
-    depth: usize,
-    /// The callers that a move in progress has stalled.
+    /// Whether a trip is under way within another.
+    is_nested: bool,
+    holds: Vec<Hold>,
+    /// Whether late messages and copies arrive in this round. They could make up for a message
+    /// that a solution fails to send again.
+    has_late_messages: bool,
+    /// The positions in the tap at which this round and the previous one began.
+    round_start: usize,
+    previous_start: usize,
+    /// The callers that must not begin an operation.
     stalled: Vec<usize>,
-    /// The servers that a move in progress has cut off.
+    /// The servers that a trip has cut off.
     cut_off: Vec<NodeId>,
-    /// Links that may have messages to release.
-    held: Vec<Links>,
 }
 
 impl<'a, C: Testbed> Mover<'a, C> {
     pub fn new(executor: &'a mut Executor<C>, mut rng: Rng) -> Self {
-        let mut moves = Vec::new();
-        for (it, percent, weight) in MOVES {
-            let needs_shards = matches!(it, Move::Change | Move::StallChange | Move::WalkChange);
-            if rng.chance(percent, 100) && (!needs_shards || executor.layout.has_shards()) {
-                moves.resize(moves.len() + weight, it);
+        let mut trips = Vec::new();
+        if executor.layout.has_shards() && rng.chance(9, 10) {
+            // With controllers, students write no code that elections could disturb.
+            trips = vec![Trip::Shard; if executor.layout.has_controllers { 14 } else { 6 }];
+        }
+        for (trip, percent, weight) in SERVER_TRIPS {
+            if rng.chance(percent, 100) {
+                trips.resize(trips.len() + weight, trip);
             }
         }
-        let (stalled, cut_off, held) = (Vec::new(), Vec::new(), Vec::new());
+        if trips.is_empty() {
+            trips.push(Trip::Leader);
+        }
         Self {
             executor,
             rng,
-            moves,
+            trips,
             steps: 0,
             max_steps: MAX_STEPS,
-            depth: 0,
-            stalled,
-            cut_off,
-            held,
+            is_nested: false,
+            holds: Vec::new(),
+            has_late_messages: true,
+            round_start: 0,
+            previous_start: 0,
+            stalled: Vec::new(),
+            cut_off: Vec::new(),
         }
     }
 
-    pub async fn play(&mut self) {
+    /// Makes the rounds of a run. Now and then, a round stretches one of these dimensions a little.
+    pub async fn play(&mut self, dimensions: &[Dimension]) {
         for (_, servers) in self.executor.layout.groups.clone() {
             self.leader(&servers).await;
         }
@@ -107,21 +103,26 @@ impl<'a, C: Testbed> Mover<'a, C> {
         if has_shards {
             self.call(Some(Kind::Get), REPLY_MS).await;
         }
-        if self.rng.chance(2, 3) {
-            self.calls().await;
-            if has_shards {
-                self.change().await;
-            }
+        if self.rng.chance(4, 5) {
+            self.work().await;
         }
-        if has_shards && self.rng.chance(1, 8) {
-            for _ in 0..self.rng.between(4..10) {
-                self.call(Some(Kind::Change), REPLY_MS).await;
-            }
+        if has_shards && self.rng.chance(1, 2) {
+            self.change(REPLY_MS).await;
+            self.work().await;
         }
-        while !self.is_over() {
-            self.any_move().await;
-            // A later put would hide the harm.
-            self.call(Some(Kind::Get), REPLY_MS).await;
+        if let Some(dimension) = self.executor.load.stretch {
+            return self.stretched_round(dimension, 100).await;
+        }
+        // Another election or restart could free a caller that is stuck.
+        while !self.is_over() && self.executor.are_all_idle() {
+            self.previous_start = self.round_start;
+            self.round_start = self.executor.tap.messages.borrow().len();
+            if self.rng.chance(1, 60) {
+                let dimension = pick(&mut self.rng, dimensions);
+                self.stretched_round(dimension, 15).await;
+            } else {
+                self.round().await;
+            }
         }
         // It comes last, because afterwards any incomplete change may be that of the dead one.
         if self.executor.layout.has_controllers && self.rng.chance(1, 3) {
@@ -134,106 +135,124 @@ impl<'a, C: Testbed> Mover<'a, C> {
         self.steps >= self.max_steps || seconds >= MAX_SECONDS
     }
 
-    fn any_move(&mut self) -> Pending<'_, ()> {
-        let chosen = pick(&mut self.rng, &self.moves);
-        match chosen {
-            Move::Calls => Box::pin(self.calls()),
-            Move::Change => Box::pin(self.change()),
-            Move::Elect => Box::pin(self.elect()),
-            Move::Restart => Box::pin(self.restart()),
-            Move::Repeat => Box::pin(self.repeat()),
-            Move::Crowd | Move::Silence if self.depth == 0 && self.rng.chance(3, 4) => {
-                // They do most harm while a caller waits.
-                if self.executor.layout.has_shards() && self.rng.chance(1, 2) {
-                    Box::pin(self.stall_change())
-                } else {
-                    Box::pin(self.stall_client())
-                }
-            }
-            Move::Crowd => Box::pin(self.crowd()),
-            Move::Silence => Box::pin(self.silence()),
-            _ if self.depth == MAX_DEPTH => self.any_move(),
-            Move::Depose => Box::pin(self.depose()),
-            Move::StallClient => Box::pin(self.stall_client()),
-            Move::StallChange => Box::pin(self.stall_change()),
-            Move::WalkChange => Box::pin(self.walk_change()),
-            Move::Lag => Box::pin(self.lag()),
-            Move::Lossy => Box::pin(self.lossy()),
+    async fn round(&mut self) {
+        self.has_late_messages = self.rng.chance(3, 4);
+        let has_shards = self.executor.layout.has_shards();
+        if self.rng.chance(if has_shards { 2 } else { 3 }, 4) {
+            self.hold_client().await;
         }
+        if has_shards && self.rng.chance(3, 5) {
+            self.hold_change().await;
+        }
+        if !self.holds.is_empty() && !self.has_late_messages && self.rng.chance(1, 2) {
+            self.let_minutes_pass().await;
+        }
+        self.trip().await;
+        self.end_round().await;
     }
 
-    /// Makes from `least` to `most` moves within another.
-    async fn meanwhile(&mut self, least: u64, most: u64) {
-        self.depth += 1;
-        for _ in 0..self.rng.between(least..most + 1) {
-            if !self.is_over() {
-                self.any_move().await;
-            }
+    /// Takes long, so as much as possible is pending meanwhile.
+    async fn stretched_round(&mut self, dimension: Dimension, scale: u64) {
+        self.has_late_messages = dimension != Dimension::Outage || self.rng.chance(1, 3);
+        self.work().await;
+        self.hold_client().await;
+        self.hold_client().await;
+        let has_shards = self.executor.layout.has_shards();
+        // Otherwise no move is stalled, because clerks couldn't write to its shard.
+        if dimension == Dimension::Outage && has_shards {
+            self.hold_change().await;
         }
-        self.depth -= 1;
-    }
-
-    async fn calls(&mut self) {
-        let wait_ms = pick(&mut self.rng, &[0, REPLY_MS, REPLY_MS]);
-        for _ in 0..self.rng.below(3) {
-            self.call(None, wait_ms).await;
-        }
-        self.call(None, REPLY_MS).await;
-    }
-
-    async fn change(&mut self) {
-        self.call(Some(Kind::Change), REPLY_MS).await;
-        if self.rng.chance(2, 3) {
-            self.wait(0, 250).await;
-            self.call(None, REPLY_MS).await;
-        }
-    }
-
-    /// Lets many clerks make a call each, or one clerk many calls of one kind.
-    async fn crowd(&mut self) {
-        self.moves.retain(|it| *it != Move::Crowd);
-        let size = any_scale(&mut self.rng, 40..320);
-        let step = if self.rng.chance(2, 3) {
-            Step::Crowd { clerks: size, calls: 1, kind: Kind::Append }
+        if dimension == Dimension::Configurations {
+            self.many_changes(scale).await;
         } else {
-            let kind = pick(&mut self.rng, &[Kind::Get, Kind::Put, Kind::Append]);
-            Step::Crowd { clerks: 1, calls: size, kind }
-        };
-        self.step(step).await;
+            self.step(Step::Stretch { dimension, scale }).await;
+        }
+        self.repeat().await;
+        self.read().await;
+        if has_shards && !self.is_change_stalled() {
+            // The old requests may have gone to the other group.
+            self.change(REPLY_MS).await;
+            self.read().await;
+            self.repeat().await;
+            self.read().await;
+        }
+        self.trip().await;
+        self.end_round().await;
     }
 
-    async fn silence(&mut self) {
-        // Idle groups ask for configurations, which makes their time expensive.
-        let longest = if self.executor.layout.has_shards() { 20_000 } else { 64_000 };
-        let ms = any_scale(&mut self.rng, 2_000..longest);
-        self.step(Step::Wait { ms }).await;
-        self.call(None, REPLY_MS).await;
+    /// Costs far less than an outage, but triggers only the timeouts that don't count attempts.
+    async fn let_minutes_pass(&mut self) {
+        let mut nodes = Vec::new();
+        for (_, servers) in &self.executor.layout.groups {
+            nodes.extend(self.executor.leader(servers));
+        }
+        for node in nodes {
+            self.step(Step::Jump(node)).await;
+        }
+    }
+
+    fn trip(&mut self) -> Pending<'_, ()> {
+        match pick(&mut self.rng, &self.trips) {
+            Trip::Shard => Box::pin(self.shard_trip()),
+            Trip::Leader => Box::pin(self.leader_trip()),
+            Trip::Restart => Box::pin(self.restart_trip()),
+            Trip::Follower => Box::pin(self.follower_trip()),
+        }
+    }
+
+    /// Fills the time between leaving and coming back.
+    async fn meanwhile(&mut self) {
+        self.boundary().await;
+        self.work().await;
+        if !self.is_nested && !self.is_over() && self.rng.chance(1, 3) {
+            self.is_nested = true;
+            self.trip().await;
+            self.is_nested = false;
+        }
+    }
+
+    /// Lets one client make a few calls, the first with the key that travels most.
+    async fn work(&mut self) {
+        let Some(caller) = self.idle(false) else { return self.wait(100, 200).await };
+        for call in 0..self.rng.between(1..4) {
+            if self.rng.chance(1, 6) {
+                self.call(None, 0).await;
+            }
+            let kind = pick(&mut self.rng, self.executor.load.mix);
+            let key = usize::from(call > 0 && self.rng.chance(1, 2));
+            if self.executor.is_idle(caller) {
+                self.call_with(caller, kind, key, REPLY_MS).await;
+            }
+        }
+    }
+
+    /// Looks for harm before a put hides it.
+    async fn read(&mut self) {
+        if let Some(caller) = self.idle(false) {
+            self.call_with(caller, Kind::Get, 0, REPLY_MS).await;
+        }
     }
 
     // ---- choices -----------------------------------------------------------------------------
 
     /// Chooses a group, most often the one that has last sent a message to a client.
     fn group(&mut self) -> Vec<NodeId> {
-        let Executor { tap, layout, .. } = &*self.executor;
-        let groups = &layout.groups;
-        if self.rng.chance(1, 2) {
-            for Sent { id, .. } in tap.messages.borrow().iter().rev() {
-                if tap.party(id.to) > Some(groups.len())
-                    && let Some((_, servers)) = tap.party(id.from).and_then(|it| groups.get(it))
-                {
-                    return servers.clone();
-                }
-            }
+        match self.last_answerer() {
+            Some(servers) if self.rng.chance(1, 2) => servers,
+            _ => pick(&mut self.rng, &self.executor.layout.groups).1,
         }
-        pick(&mut self.rng, groups).1
     }
 
-    fn all_groups(&self) -> Vec<NodeId> {
-        let mut all = Vec::new();
-        for (_, servers) in &self.executor.layout.groups {
-            all.extend_from_slice(servers);
+    fn last_answerer(&self) -> Option<Vec<NodeId>> {
+        let Executor { tap, layout, callers, .. } = &*self.executor;
+        for Sent { id, .. } in tap.messages.borrow().iter().rev() {
+            if callers[..CLIENTS].iter().any(|it| it.id == id.to)
+                && let Some(servers) = layout.group_of(id.from)
+            {
+                return Some(servers.to_vec());
+            }
         }
-        all
+        None
     }
 
     /// Chooses a server that isn't cut off.
@@ -252,19 +271,23 @@ impl<'a, C: Testbed> Mover<'a, C> {
         self.executor.leader(servers)
     }
 
-    /// Chooses an idle client or operator, most often one of the first, which so get a past.
+    /// Chooses an idle client or operator, most often one of the first two, which so get a past.
     fn idle(&mut self, is_operator: bool) -> Option<usize> {
         let all = if is_operator { CLIENTS..self.executor.callers.len() } else { 0..CLIENTS };
         let mut chosen = None;
         for caller in all {
             if self.executor.is_idle(caller) && !self.stalled.contains(&caller) {
                 chosen = Some(caller);
-                if self.rng.chance(1, 2) {
+                if self.rng.chance(3, 5) {
                     break;
                 }
             }
         }
         chosen
+    }
+
+    fn is_change_stalled(&self) -> bool {
+        self.stalled.iter().any(|it| *it >= CLIENTS)
     }
 
     // ---- steps -------------------------------------------------------------------------------
@@ -292,12 +315,27 @@ impl<'a, C: Testbed> Mover<'a, C> {
         let kind = kind.unwrap_or_else(|| pick(&mut self.rng, load.mix));
         let key = match kind {
             Kind::Fill => load.keys.len(),
-            _ => pick(&mut self.rng, &[0, 0, load.keys.len() - 1]),
+            Kind::Change => usize::from(self.rng.chance(1, 6)),
+            _ => usize::from(self.rng.chance(1, 3)),
         };
+        self.call_with(caller, kind, key, wait_ms)
+    }
+
+    fn call_with(
+        &mut self,
+        caller: usize,
+        kind: Kind,
+        key: usize,
+        wait_ms: u64,
+    ) -> Pending<'_, ()> {
         // A shard in a stalled move isn't served, however long the client tries.
-        let is_moving = kind != Kind::Change && self.stalled.iter().any(|it| *it >= CLIENTS);
+        let is_moving = kind != Kind::Change && self.is_change_stalled();
         let wait_ms = if is_moving { wait_ms.min(250) } else { wait_ms };
         self.step(Step::Call { caller, kind, key, wait_ms })
+    }
+
+    async fn change(&mut self, wait_ms: u64) -> Option<usize> {
+        self.call(Some(Kind::Change), wait_ms).await
     }
 
     fn wait(&mut self, least_ms: u64, most_ms: u64) -> Pending<'_, ()> {
@@ -306,9 +344,6 @@ impl<'a, C: Testbed> Mover<'a, C> {
     }
 
     fn set(&mut self, links: &Links, state: LinkState) -> Pending<'_, ()> {
-        if state == LinkState::Holding {
-            self.held.push(links.clone());
-        }
         self.step(Step::Set { links: links.clone(), state })
     }
 

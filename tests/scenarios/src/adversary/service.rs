@@ -11,12 +11,15 @@ pub mod replicas;
 #[cfg(feature = "lab4b")]
 pub mod shards;
 
-use super::load::{Load, Request};
+use super::load::{Dimension, Load, Request};
 use harness::Outcome;
 use harness::script::Script;
 use kvsrv::Pending;
-use labrpc::NodeId;
+use labrpc::{NodeId, Rng};
 use std::rc::Rc;
+
+/// One in this many runs is stretched.
+const STRETCH_EVERY: u64 = 40;
 
 /// A lab, as the adversary tests it.
 pub struct Subject<C> {
@@ -24,10 +27,32 @@ pub struct Subject<C> {
     pub(super) runs: u64,
     /// Each run has one of these limits.
     pub(super) max_raft_states: &'static [Option<usize>],
+    /// Each seed stretches one of these.
+    pub(super) dimensions: &'static [Dimension],
     pub(super) boot: Boot<C>,
 }
 
 type Boot<C> = fn(&Script<C>, &Rc<Load>) -> Rc<dyn Service>;
+
+impl<C> Subject<C> {
+    /// Draws the loads of a seed's runs. Consecutive seeds stretch each dimension in turn.
+    pub(super) fn loads(self, seed: u64) -> Vec<Load> {
+        let stretch = self.dimensions[(seed % self.dimensions.len() as u64) as usize];
+        let mut seeds = Rng::stream(seed, [12, 2, 0]);
+        let mut loads = Vec::new();
+        for run in 0..self.runs {
+            let mut load = Load::draw(seeds.next_u64(), self.max_raft_states);
+            // A passing seed shows its last run, which should be short.
+            if (self.runs - run) % STRETCH_EVERY == 2 {
+                load.stretch = Some(stretch);
+                // A snapshot of hundreds of keys after each entry would take long.
+                load.max_raft_state = load.max_raft_state.and(Some(4_000));
+            }
+            loads.push(load);
+        }
+        loads
+    }
+}
 
 impl<C> Clone for Subject<C> {
     fn clone(&self) -> Self {
@@ -74,6 +99,16 @@ pub(super) struct Layout {
 impl Layout {
     pub fn has_shards(&self) -> bool {
         self.configurations.is_some()
+    }
+
+    /// Returns the servers of all groups.
+    pub fn servers(&self) -> Vec<NodeId> {
+        self.groups.iter().flat_map(|(_, servers)| servers).copied().collect()
+    }
+
+    /// Returns the servers of the group that a node belongs to.
+    pub fn group_of(&self, node: NodeId) -> Option<&[NodeId]> {
+        self.groups.iter().map(|(_, servers)| &servers[..]).find(|it| it.contains(&node))
     }
 
     /// Returns the layout of a service without shards.

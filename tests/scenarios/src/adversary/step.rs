@@ -1,7 +1,7 @@
 //! The small steps of the adversary. Any sequence of them is a run that the chapters allow, so
 //! shrinking can leave out any step.
 
-use super::load::Kind;
+use super::load::{Dimension, Kind};
 use super::tap::MessageId;
 use harness::internal::names;
 use labrpc::NodeId;
@@ -19,11 +19,10 @@ pub enum Step {
         key: usize,
         wait_ms: u64,
     },
-    /// Each of many new clerks makes `calls` calls with a key of its own, and then reads it.
-    Crowd {
-        clerks: u64,
-        calls: u64,
-        kind: Kind,
+    /// Makes a dimension `scale` times as large as in other runs.
+    Stretch {
+        dimension: Dimension,
+        scale: u64,
     },
     Wait {
         ms: u64,
@@ -33,8 +32,13 @@ pub enum Step {
         caller: usize,
         most_ms: u64,
     },
-    /// Lets `passing` messages pass on these links, and holds the next one back. Gives up if they
-    /// are quiet for `quiet_ms`.
+    /// Waits until a server has written to its log.
+    AwaitEntry {
+        server: NodeId,
+        most_ms: u64,
+    },
+    /// Lets `passing` messages pass on these links, and holds the next one back. Messages that a
+    /// node sends at once count as one. Gives up if the links are quiet for `quiet_ms`.
     Catch {
         links: Links,
         passing: u64,
@@ -46,12 +50,15 @@ pub enum Step {
     },
     /// Delivers the messages that these links have held back.
     Release(Links),
+    /// Delivers about half of them, and loses the others.
+    Trickle(Links),
     Repeat(MessageId),
-    Lossy(bool),
     Clock {
         node: NodeId,
         speed: Speed,
     },
+    /// Lets a node sleep through minutes of its own time.
+    Jump(NodeId),
     /// Makes a server's election timer fire early.
     Elect(NodeId),
     /// Lets a server crash in its next step that writes, after this many writes.
@@ -91,6 +98,11 @@ impl Links {
             }
         }
         pairs
+    }
+
+    /// Returns the links on which one node sends.
+    pub fn of_sender(&self, node: NodeId) -> Self {
+        Self::one_way(&[node], if self.from.contains(&node) { &self.to } else { &self.from })
     }
 
     pub fn contains(&self, from: NodeId, to: NodeId) -> bool {

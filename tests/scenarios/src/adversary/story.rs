@@ -2,8 +2,8 @@
 
 use super::step::Numbered;
 use harness::internal::{add_note, names};
-use harness::node::Node;
-use harness::property::FailureKind;
+use harness::node::{AnyMessage, Node};
+use harness::property::{FailureKind, Unsafe};
 use harness::run::Report;
 use harness::{Failure, NOT_WRITTEN};
 use labrpc::{Event, NodeId, Record, SimTime, World};
@@ -25,6 +25,8 @@ struct Line {
     event: u64,
     at: SimTime,
     text: String,
+    /// Follows the text. It is formatted only if the run fails.
+    message: Option<AnyMessage>,
 }
 
 impl Story {
@@ -51,8 +53,14 @@ impl Story {
     /// Adds a line, and returns its position.
     pub fn tell(&self, world: &World<Node>, text: String) -> usize {
         let mut lines = self.lines.borrow_mut();
-        lines.push(Line { event: world.events(), at: world.now(), text });
+        lines.push(Line { event: world.events(), at: world.now(), text, message: None });
         lines.len() - 1
+    }
+
+    /// Adds a line that ends with a message.
+    pub fn tell_message(&self, world: &World<Node>, text: String, message: AnyMessage) {
+        let line = self.tell(world, text);
+        self.lines.borrow_mut()[line].message = Some(message);
     }
 
     /// Tells how something that a node began in a line has ended: in that line if it is the last.
@@ -72,13 +80,18 @@ impl Story {
         }
         let mut text = format!("\nWhat happened ({}):", self.setup.borrow());
         // A history is checked at the end, long after the wrong reply.
-        let is_wrong_reply = failure.kind() == FailureKind::Unsafe;
+        let is_wrong_reply = failure.kind() == FailureKind::Unsafe
+            && failure.property != Unsafe::NoShardIsLost.name();
         for (position, line) in self.lines.borrow().iter().enumerate() {
             if is_wrong_reply && line.at.as_nanos() > failure.nanos {
                 break;
             }
+            let whole = match &line.message {
+                Some(message) => format!("{}: {message:?}", line.text),
+                None => line.text.clone(),
+            };
             // A failure abbreviates the padding of values.
-            let mut detail = Failure::new(&*failure.property, &line.text).facts;
+            let mut detail = Failure::new(&*failure.property, whole).facts;
             if let Some((end, _)) = detail.char_indices().nth(MAX_CHARS) {
                 detail.replace_range(end.., " ...");
             }

@@ -5,6 +5,7 @@ use harness::node::{AnyMessage, Node};
 use harness::simulation::StepObserver;
 use labrpc::{NodeId, SimTime, World};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// Names a message in a way that survives the removal of other steps.
@@ -18,7 +19,6 @@ pub struct MessageId {
     position: usize,
 }
 
-#[derive(Clone)]
 pub struct Sent {
     pub id: MessageId,
     pub at: SimTime,
@@ -30,7 +30,9 @@ pub struct Tap {
     /// The party of each node. Messages of nodes without one aren't kept.
     parties: Vec<Option<usize>>,
     /// The number of the current step.
-    pub step: Cell<u64>,
+    step: Cell<u64>,
+    /// How many messages each link has carried in this step.
+    counts: RefCell<BTreeMap<(NodeId, NodeId), usize>>,
     pub messages: RefCell<Vec<Sent>>,
 }
 
@@ -47,23 +49,28 @@ impl Tap {
     }
 
     /// Returns the position of a node's party in the list that the tap was created with.
-    pub fn party(&self, node: NodeId) -> Option<usize> {
+    fn party(&self, node: NodeId) -> Option<usize> {
         if node.index() < self.parties.len() { self.parties[node.index()] } else { None }
     }
 
+    pub fn begin_step(&self, number: u64) {
+        self.step.set(number);
+        self.counts.borrow_mut().clear();
+    }
+
+    /// Returns a message, unless it wasn't sent because steps have been left out.
+    pub fn find(&self, id: MessageId) -> Option<AnyMessage> {
+        let messages = self.messages.borrow();
+        let start = messages.partition_point(|it| it.id.step < id.step);
+        messages[start..].iter().find(|it| it.id == id).map(|it| it.message.clone())
+    }
+
     fn keep(&self, from: NodeId, to: NodeId, at: SimTime, message: &AnyMessage) {
-        let mut messages = self.messages.borrow_mut();
-        let mut id = MessageId { from, to, step: self.step.get(), position: 0 };
-        for Sent { id: earlier, .. } in messages.iter().rev() {
-            if earlier.step != id.step {
-                break;
-            }
-            if earlier.from == from && earlier.to == to {
-                id.position = earlier.position + 1;
-                break;
-            }
-        }
-        messages.push(Sent { id, at, message: message.clone() });
+        let mut counts = self.counts.borrow_mut();
+        let count = counts.entry((from, to)).or_default();
+        let id = MessageId { from, to, step: self.step.get(), position: *count };
+        *count += 1;
+        self.messages.borrow_mut().push(Sent { id, at, message: message.clone() });
     }
 }
 

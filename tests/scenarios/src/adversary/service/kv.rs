@@ -1,6 +1,7 @@
 //! Lab 3: a key/value store.
 
 use super::{Call, Caller, Layout, Service, Subject};
+use crate::adversary::load::Dimension::{Calls, Clerks, Keys, Outage};
 use crate::adversary::load::{Kind, Load, Request};
 use harness::kv_cluster::{Client, KvCluster, KvLab, KvTestbed};
 use harness::script::Script;
@@ -9,8 +10,9 @@ use shardkv::shard_of;
 use std::rc::Rc;
 
 pub const KV: Subject<KvCluster> = Subject {
-    runs: 140,
+    runs: 100,
     max_raft_states: &[None, Some(300), Some(1_000)],
+    dimensions: &[Outage, Clerks, Keys, Calls(Kind::Get)],
     boot: |lab, load| Rc::new(Store { lab: lab.clone(), load: Rc::clone(load) }),
 };
 

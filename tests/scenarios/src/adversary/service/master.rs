@@ -1,6 +1,7 @@
 //! Lab 4A: a shard master.
 
 use super::{Call, Caller, Layout, Service, Subject};
+use crate::adversary::load::Dimension::{Calls, Clerks, Outage};
 use crate::adversary::load::{Kind, Load, Request};
 use harness::property::Unsafe;
 use harness::shard_cluster::{ShardCluster, ShardLab};
@@ -12,8 +13,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 pub const MASTER: Subject<ShardCluster> = Subject {
-    runs: 9,
+    runs: 7,
     max_raft_states: &[None],
+    dimensions: &[Outage, Clerks, Calls(Kind::Put)],
     boot: |lab, load| {
         Rc::new(Master { lab: lab.clone(), load: Rc::clone(load), joined: Rc::default() })
     },

@@ -2,6 +2,7 @@
 
 use super::replicas::Store;
 use super::{Call, Caller, Layout, Service, Subject};
+use crate::adversary::load::Dimension::{Clerks, Configurations, Keys, Outage};
 use crate::adversary::load::Request;
 use crate::random::pick;
 use harness::kvsrv_cluster::{ControllerHandle, KvsrvCluster};
@@ -13,8 +14,9 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 pub const MOVES: Subject<KvsrvCluster> = Subject {
-    runs: 23,
+    runs: 20,
     max_raft_states: &[None, Some(300), Some(300), Some(1_000)],
+    dimensions: &[Outage, Configurations, Clerks, Keys],
     boot: |lab, load| {
         for _ in 1..pick(&mut load.rng(u64::MAX), &[2, 2, 3]) {
             lab.add_group();
@@ -49,7 +51,7 @@ impl Service for Sharded {
         let (sharded, first) = (self.clone(), self.store.lab.controller());
         let id = first.id;
         let call = move |request: Request| {
-            let key = &sharded.store.load.keys[request.key];
+            let key = sharded.store.load.keys[request.key];
             let text = format!("starts, recovers, tries to move {} with {key:?}", shard_of(key));
             Call { text, end: Box::pin(sharded.clone().change(first.successor(), request)) }
         };
@@ -69,7 +71,7 @@ impl Service for Sharded {
         Box::pin(async move {
             let config = lab.controller().query().await?;
             for gid in lab.gids() {
-                let mut keys = load.keys.clone();
+                let mut keys = load.keys.map(String::from).to_vec();
                 keys.retain(|key| config.owner(shard_of(key)) != gid);
                 for (key, reply) in keys.iter().zip(lab.read_at(gid, &keys).await) {
                     ensure!(
@@ -118,7 +120,7 @@ impl Sharded {
             now.num,
             next.num
         );
-        let owner = now.owner(shard_of(&load.keys[request.key]));
+        let owner = now.owner(shard_of(load.keys[request.key]));
         Ok(format!("finds it at {owner} in {}", now.num))
     }
 }

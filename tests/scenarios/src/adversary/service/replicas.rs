@@ -1,6 +1,7 @@
 //! The lab `rsm`: a replicated store with versions.
 
 use super::{Call, Caller, Layout, Service, Subject};
+use crate::adversary::load::Dimension::{Calls, Clerks, Keys, Outage};
 use crate::adversary::load::{Kind, Load, Request};
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use kvsrv::shards::shard_of;
@@ -9,8 +10,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 pub const REPLICAS: Subject<KvsrvCluster> = Subject {
-    runs: 23,
+    runs: 19,
     max_raft_states: &[None, Some(300), Some(1_000)],
+    dimensions: &[Outage, Clerks, Keys, Calls(Kind::Get)],
     boot: |lab, load| Rc::new(Store::new(lab, load)),
 };
 

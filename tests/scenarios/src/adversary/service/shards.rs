@@ -1,6 +1,7 @@
 //! Lab 4B: a sharded store whose groups move the shards.
 
 use super::{Call, Caller, Layout, Service, Subject, kv};
+use crate::adversary::load::Dimension::{Clerks, Configurations, Keys, Outage};
 use crate::adversary::load::{Load, Request};
 use crate::random::pick;
 use harness::Outcome;
@@ -12,8 +13,9 @@ use shardmaster::{Gid, Op, Shard};
 use std::rc::Rc;
 
 pub const SHARDS: Subject<ShardCluster> = Subject {
-    runs: 45,
-    max_raft_states: &[None, Some(1), Some(1), Some(1_000)],
+    runs: 40,
+    max_raft_states: &[None, Some(1), Some(1_000), Some(1_000)],
+    dimensions: &[Outage, Configurations, Clerks, Keys],
     boot: |lab, load| {
         let groups = pick(&mut load.rng(u64::MAX), &[2, 2, 2, 3]);
         lab.add_groups(FIRST_GID..FIRST_GID + groups);
@@ -47,7 +49,7 @@ impl Service for Store {
     fn operator(&self) -> Option<Caller> {
         let (lab, load, admin) = (self.lab.clone(), Rc::clone(&self.load), self.lab.admin());
         let call = move |request: Request| {
-            let key = &load.keys[request.key];
+            let key = load.keys[request.key];
             let shard = shard_of(key, lab.shards().into());
             let end = Box::pin(change(lab.clone(), admin, shard, load.rng(request.number)));
             Call { text: format!("looks up {shard}, which has {key:?}"), end }
