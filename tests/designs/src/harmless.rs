@@ -52,3 +52,10 @@ pub const PRINTS_ENTRIES: Mistake = Mistake {
     about: "A server prints each entry that it applies.",
     source: "docs/labs/lab4b.md",
 };
+
+/// For `lab4b_parcels`.
+pub const FIXED_RATE: Mistake = Mistake {
+    name: "fixed_rate",
+    about: "A leader's timer makes up for each period that a pause has cost it.",
+    source: "docs/labs/lab4b.md",
+};

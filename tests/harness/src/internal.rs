@@ -63,11 +63,11 @@ pub fn add_note(trace: &mut Vec<Record>, note: Record) {
 }
 
 /// Returns the bytes that a message has on the network.
-pub fn encoded(message: &crate::node::AnyMessage) -> Vec<u8> {
+pub fn encoded(message: &AnyMessage) -> Vec<u8> {
     message.encoded()
 }
 
-/// Raises the limit on a run's simulated time.
+/// Raises the limit on a run's simulated time, and that on its steps with it.
 pub fn add_time(simulation: &mut Simulation, time: std::time::Duration) {
     simulation.add_time(time);
 }

@@ -169,6 +169,7 @@ impl Simulation {
 
     pub(crate) fn add_time(&mut self, time: Duration) {
         self.limits.time += time;
+        self.limits.steps += time.as_secs() * self.limits.rate / 5;
     }
 
     /// Adds an observer of every step.

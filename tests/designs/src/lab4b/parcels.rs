@@ -11,7 +11,7 @@ pub(super) use state::{Label, Parcel};
 
 use super::master::MasterClerk;
 use super::{Cx, Lab, Message, Reply, Variant};
-use crate::harmless::PRINTS_ENTRIES;
+use crate::harmless::{FIXED_RATE, PRINTS_ENTRIES};
 use crate::lab4a::RequestId;
 use lab::kvraft::kv::Op;
 use lab::kvraft::rsm::Config;
@@ -148,7 +148,8 @@ impl Group {
             Leader { term: status.term, next_query: cx.now, pushed: Vec::new(), settled: cx.now }
         });
         if leader.next_query <= cx.now {
-            leader.next_query = cx.now + QUERY_INTERVAL;
+            let start = if FIXED_RATE.is_active() { leader.next_query } else { cx.now };
+            leader.next_query = start + QUERY_INTERVAL;
             if self.state.is_settled() {
                 leader.settled = cx.now;
                 self.master.maybe_query(cx, Some(self.state.config.num.next()));

@@ -1,6 +1,8 @@
 //! Certain scripts catch certain mistakes, and accept harmless oddities.
 
-use designs::harmless::{HIDES_RAFT, REPLIES_ARE_REQUESTS, SNAPSHOT_INDEX_TOO_LOW, WAITS_LONG};
+use designs::harmless::{
+    FIXED_RATE, HIDES_RAFT, REPLIES_ARE_REQUESTS, SNAPSHOT_INDEX_TOO_LOW, WAITS_LONG,
+};
 use designs::mistake::{Mistake, activate};
 use designs::{DESIGNS, Design};
 use lab::cli::testing::DEFAULT_TEST_SEEDS;
@@ -203,6 +205,11 @@ fn a_snapshot_may_contain_more_than_its_index_says() {
 #[test]
 fn replies_may_be_sent_as_requests() {
     passes("lab3_cache", Some(&REPLIES_ARE_REQUESTS), &["3x"], 0..2);
+}
+
+#[test]
+fn a_timer_may_catch_up_after_a_jump_of_the_clock() {
+    passes("lab4b_parcels", Some(&FIXED_RATE), &["adversary_4x"], 0..2);
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! Executes the adversary's steps on a cluster, and checks the cluster afterwards.
 
+mod clocks;
 mod stretch;
 
 use super::load::{Kind, Load, Request};
 use super::service::{Caller, Layout, Service};
-use super::step::{LinkState, Links, Numbered, Speed, Step};
+use super::step::{LinkState, Links, Numbered, Step};
 use super::story::Story;
 use super::tap::{MessageId, Observer, Tap};
 use harness::internal::names;
@@ -103,6 +104,7 @@ impl<C: Testbed> Executor<C> {
             self.read_keys().await?;
         }
         self.read_new_keys().await;
+        self.await_all().await?;
         self.complete(self.service.check()).await
     }
 
@@ -168,11 +170,11 @@ impl<C: Testbed> Executor<C> {
         (0..self.tasks.len()).all(|task| self.is_idle(task))
     }
 
-    /// Returns all nodes but the clients.
-    pub fn outsiders(&self) -> Vec<NodeId> {
+    /// Returns all nodes but the clients of stretches.
+    pub fn nodes(&self) -> Vec<NodeId> {
         let mut nodes = self.layout.servers();
         nodes.extend(self.layout.configurations.iter().flat_map(|it| &it.1));
-        nodes.extend(self.callers[CLIENTS..].iter().map(|it| it.id));
+        nodes.extend(self.callers.iter().map(|it| it.id));
         nodes
     }
 
@@ -222,15 +224,7 @@ impl<C: Testbed> Executor<C> {
                 }
             }
             Step::Repeat(id) => self.repeat(id).await,
-            Step::Clock { node, speed } => {
-                let (ppm, text) = match speed {
-                    Speed::Stopped => (-999_000, "nearly stops, so its timers don't fire".into()),
-                    Speed::Normal => (0, "runs normally".into()),
-                    Speed::Times(it) => ((it - 1) * 1_000_000, format!("runs {it} times as fast")),
-                };
-                self.tell(format!("the clock of {node} {text}"));
-                self.set_drift(node, ppm);
-            }
+            Step::Clock { node, speed } => self.set_speed(node, speed),
             Step::Jump(node) => self.jump(node).await,
             Step::Elect(server) => self.elect(server).await,
             Step::Tear { server, writes } => {
@@ -303,7 +297,7 @@ impl<C: Testbed> Executor<C> {
             };
             if links.contains(id.from, id.to) && passed != Some((id.from, at)) {
                 if passing == 0 {
-                    return self.hold(id.from, links).await;
+                    return self.take_sent(id.from, links).await;
                 }
                 (passing, waited, passed) = (passing - 1, 0, Some((id.from, at)));
             }
@@ -312,7 +306,7 @@ impl<C: Testbed> Executor<C> {
     }
 
     /// Takes the messages that a node has just sent on these links out of the network.
-    async fn hold(&mut self, from: NodeId, links: &Links) {
+    async fn take_sent(&mut self, from: NodeId, links: &Links) {
         let mut pairs = links.pairs();
         pairs.retain(|&(sender, to)| {
             sender == from && !self.lab.simulation().world().links().is_clogged(from, to)
@@ -385,33 +379,5 @@ impl<C: Testbed> Executor<C> {
             self.tap.messages.borrow_mut().pop();
         }
         self.lab.sleep_ms(2).await;
-    }
-
-    async fn elect(&self, server: NodeId) {
-        if self.leads(server) {
-            return;
-        }
-        let line = self.tell(format!("{server} campaigns early"));
-        // It times out between two heartbeats, but has time to get the votes.
-        self.set_drift(server, 11_000_000);
-        let has_won = self.lab.poll(2, 240, || self.leads(server)).await;
-        self.set_drift(server, 0);
-        let end = if has_won { "leads" } else { "doesn't win" };
-        self.story.tell_end(self.lab.simulation().world(), line, server, end);
-    }
-
-    /// The pause is too short for an election.
-    async fn jump(&self, node: NodeId) {
-        self.tell(format!("{node} pauses, and finds its clock three minutes ahead"));
-        self.lab.world(|world| world.pause(node));
-        self.set_drift(node, 2_000_000_000);
-        self.lab.sleep_ms(90).await;
-        self.set_drift(node, 0);
-        self.lab.world(|world| world.resume(node));
-        self.lab.sleep_ms(20).await;
-    }
-
-    fn set_drift(&self, node: NodeId, ppm: i32) {
-        self.lab.world(|world| world.set_drift(node, ppm));
     }
 }

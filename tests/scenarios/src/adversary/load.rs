@@ -36,7 +36,7 @@ pub enum Kind {
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
     pub kind: Kind,
-    /// Keys from [`Load::keys`] on are in the shard of a shared key.
+    /// Keys from [`Load::keys`] on are nearly always in the shard of a shared key.
     pub key: usize,
     /// Makes the value unique, and decides all else that the operation needs.
     pub number: u64,
@@ -116,7 +116,7 @@ impl Load {
         // A group can take a snapshot even while the first key's shard moves.
         let neighbour = self.keys[usize::from(request.kind == Kind::Fill)];
         let mut key = String::new();
-        for letter in 'a'..='z' {
+        for letter in ('a'..='z').chain('A'..='Z') {
             key = format!("{letter}{}", request.key);
             if shard_of(&key) == shard_of(neighbour) {
                 break;

@@ -163,7 +163,7 @@ impl<'a, C: Testbed> Mover<'a, C> {
             self.hold_change().await;
         }
         if dimension == Dimension::Configurations {
-            self.many_changes(scale).await;
+            self.stretch_configurations(scale).await;
         } else {
             self.step(Step::Stretch { dimension, scale }).await;
         }

@@ -18,7 +18,7 @@ use kvsrv::Pending;
 use labrpc::{NodeId, Rng};
 use std::rc::Rc;
 
-/// One in this many runs is stretched.
+/// The second run of a seed is stretched, and then one in this many.
 const STRETCH_EVERY: u64 = 40;
 
 /// A lab, as the adversary tests it.
@@ -37,13 +37,14 @@ type Boot<C> = fn(&Script<C>, &Rc<Load>) -> Rc<dyn Service>;
 impl<C> Subject<C> {
     /// Draws the loads of a seed's runs. Consecutive seeds stretch each dimension in turn.
     pub(super) fn loads(self, seed: u64) -> Vec<Load> {
-        let stretch = self.dimensions[(seed % self.dimensions.len() as u64) as usize];
+        // The order rotates, because Go's schedules also depend on a remainder of the seed.
+        let count = self.dimensions.len() as u64;
+        let stretch = self.dimensions[((seed % count + seed / count % count) % count) as usize];
         let mut seeds = Rng::stream(seed, [12, 2, 0]);
         let mut loads = Vec::new();
         for run in 0..self.runs {
             let mut load = Load::draw(seeds.next_u64(), self.max_raft_states);
-            // A passing seed shows its last run, which should be short.
-            if (self.runs - run) % STRETCH_EVERY == 2 {
+            if run % STRETCH_EVERY == 1 {
                 load.stretch = Some(stretch);
                 // A snapshot of hundreds of keys after each entry would take long.
                 load.max_raft_state = load.max_raft_state.and(Some(4_000));

@@ -57,7 +57,7 @@ pub enum Step {
         node: NodeId,
         speed: Speed,
     },
-    /// Lets a node sleep through minutes of its own time.
+    /// Moves a node's clock ahead by up to two minutes.
     Jump(NodeId),
     /// Makes a server's election timer fire early.
     Elect(NodeId),

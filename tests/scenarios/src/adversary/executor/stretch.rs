@@ -85,7 +85,7 @@ impl<C: Testbed> Executor<C> {
 
     async fn many_changes(&mut self, changes: u64) {
         let Some(caller) = self.service.operator() else { return };
-        self.tell(format!("{} moves a shard {changes} times", caller.name()));
+        self.tell(format!("{} changes the owners of shards {changes} times", caller.name()));
         self.add_recovery(changes * CHANGE_MS);
         let task = self.start_task(Box::pin(async move {
             for change in 0..changes {

@@ -165,12 +165,16 @@ impl<C: Testbed> Mover<'_, C> {
         }
     }
 
-    /// Lets another leader replace the entry that a leader has just proposed. The other hears
-    /// nothing from outside the group, and the first leads again.
+    /// Lets another leader replace the entry that a leader has just proposed. The other is cut
+    /// off from what has caused that entry, and the first leads again.
     pub(super) async fn lose_entry(&mut self, leader: NodeId, followers: &[NodeId]) {
         let peers = Links::between(&[leader], followers);
-        let mut outside = self.executor.outsiders();
+        let mut outside = self.executor.nodes();
         outside.retain(|it| *it != leader && !followers.contains(it));
+        // Opening their links afterwards would end their holds.
+        for &caller in &self.stalled {
+            outside.retain(|it| *it != self.executor.callers[caller].id);
+        }
         let outside = Links::one_way(&outside, followers);
         self.set(&peers, Holding).await;
         self.set(&outside, Holding).await;

@@ -64,7 +64,7 @@ impl<C: Testbed> Mover<'_, C> {
 
     /// Changes the configuration many times, perhaps during a stalled move. Then lets the groups
     /// catch up.
-    pub(super) async fn many_changes(&mut self, scale: u64) {
+    pub(super) async fn stretch_configurations(&mut self, scale: u64) {
         let others = std::mem::take(&mut self.holds);
         if self.rng.chance(1, 2) {
             self.hold_change().await;
@@ -72,9 +72,12 @@ impl<C: Testbed> Mover<'_, C> {
         self.step(Step::Stretch { dimension: Dimension::Configurations, scale }).await;
         self.release_all().await;
         self.holds = others;
-        let servers = self.executor.layout.servers();
-        let links = Links::between(&servers, &servers);
-        self.step(Step::Catch { links, passing: 10 * scale, quiet_ms: 600 }).await;
+        if !self.executor.layout.has_controllers {
+            // The groups fall quiet when they have caught up. The count only bounds the wait.
+            let servers = self.executor.layout.servers();
+            let links = Links::between(&servers, &servers);
+            self.step(Step::Catch { links, passing: 10 * scale, quiet_ms: 600 }).await;
+        }
     }
 
     /// Ends a controller for good, after any message of its change.

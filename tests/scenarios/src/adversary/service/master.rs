@@ -90,7 +90,7 @@ fn operation(request: Request, rng: &mut Rng, joined: &mut Vec<Gid>) -> Op {
         return Op::Leave { gids };
     }
     let mut groups = Vec::new();
-    // Many groups make each later operation expensive, so crowds add none.
+    // Many groups make each later operation expensive, so only the first steps add many.
     for _ in 0..if rng.chance(1, 8) && request.number < 30 { rng.below(13) } else { 1 } {
         groups.push((gid, vec![NodeId::new(1_000 + gid.get() as u16)]));
         if !joined.contains(&gid) {
