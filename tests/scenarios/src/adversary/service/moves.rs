@@ -49,11 +49,27 @@ impl Service for Sharded {
 
     fn operator(&self) -> Option<Caller> {
         let (sharded, first) = (self.clone(), self.store.lab.controller());
-        let id = first.id;
+        let (id, previous) = (first.id, Rc::new(Cell::new(None)));
         let call = move |request: Request| {
+            // A controller may remember its earlier changes. But only a new one recovers.
+            let must_start = sharded.changing.get() > 0 || request.number.is_multiple_of(4);
+            let (mut controller, is_new) = match previous.take() {
+                Some(controller) if !must_start => (controller, false),
+                _ => (first.successor(), true),
+            };
             let key = sharded.store.load.keys[request.key];
-            let text = format!("starts, recovers, tries to move {} with {key:?}", shard_of(key));
-            Call { text, end: Box::pin(sharded.clone().change(first.successor(), request)) }
+            let start = if is_new { "starts, recovers, " } else { "" };
+            let text = format!("{start}tries to move {} with {key:?}", shard_of(key));
+            let (sharded, previous) = (sharded.clone(), Rc::clone(&previous));
+            let end = Box::pin(async move {
+                if is_new {
+                    controller.recover().await;
+                }
+                let end = sharded.change(&mut controller, request).await;
+                previous.set(Some(controller));
+                end
+            });
+            Call { text, end }
         };
         Some(Caller { role: "controller", id, call: Box::new(call) })
     }
@@ -90,10 +106,9 @@ impl Service for Sharded {
 
 impl Sharded {
     /// Moves the shard of the request's key, and sometimes those of all keys.
-    async fn change(self, mut controller: ControllerHandle, request: Request) -> Outcome<String> {
+    async fn change(&self, controller: &mut ControllerHandle, request: Request) -> Outcome<String> {
         let Store { lab, load, .. } = &self.store;
         let rng = &mut load.rng(request.number);
-        controller.recover().await;
         let mut next = controller.query().await?;
         next.num = next.num.next();
         for (position, key) in load.keys.iter().enumerate() {
