@@ -19,11 +19,13 @@ pub struct NodeId(u16);
 
 impl NodeId {
     /// Returns the id of the node with this number.
+    #[inline]
     pub const fn new(number: u16) -> Self {
         Self(number)
     }
 
     /// Returns the node's number, as an index into a list with one item per node.
+    #[inline]
     pub const fn index(self) -> usize {
         self.0 as usize
     }

@@ -388,6 +388,7 @@ impl Default for Fingerprint {
 
 impl Fingerprint {
     /// Adds a number to the hash.
+    #[inline]
     pub fn word(&mut self, word: u64) {
         self.0 = fold(self.0 ^ word, ODD).wrapping_add(word.rotate_left(23));
     }
