@@ -1,10 +1,21 @@
-//! The command that replays a failure, and its variable.
+//! The command that replays a failure, and the variables that a simulation reads.
 
 use super::case::Case;
 use std::env;
 use std::path::Path;
 
 const VARIABLE: &str = "LABRPC_REPLAY";
+
+/// The labs' tests read it too.
+pub(super) const SEEDS: &str = "LAB_SEEDS";
+
+/// Returns the least number of random runs that the variable asks for.
+#[inline]
+pub(super) fn requested_runs() -> u64 {
+    let Some(text) = env::var(SEEDS).ok().filter(|text| !text.is_empty()) else { return 0 };
+    let runs = text.trim().parse();
+    runs.unwrap_or_else(|_| panic!("{SEEDS}={text}: expected a number of seeds such as 100000"))
+}
 
 /// Returns the case in the variable, unless it belongs to a simulation with another tag. One test
 /// can have several simulations, and a forgotten variable must not turn off all others.

@@ -1,5 +1,6 @@
 //! The results of a simulation.
 
+use super::command::SEEDS;
 use super::run::Outcome;
 use super::scope::{Deviation, Kinds, Scope};
 use crate::Fingerprint;
@@ -174,6 +175,8 @@ impl Report {
         match &self.coverage {
             Coverage::Random { seeds } => {
                 writeln!(f, "no failure in {runs} with random faults, seeds {seeds:?}")?;
+                let more = self.runs.saturating_mul(100);
+                writeln!(f, "  rare bugs need more runs: set {SEEDS}={more}")?;
             }
             Coverage::Replay { deviations, .. } => {
                 let happened: u64 = self.deviations.iter().sum();

@@ -142,6 +142,30 @@ fn the_command_replays_only_its_own_simulation() {
     }
 }
 
+/// Runs itself in other processes, with the variable.
+#[test]
+fn a_variable_raises_the_number_of_runs() {
+    const NAME: &str = "failures::a_variable_raises_the_number_of_runs";
+    if std::env::var_os("IS_CHILD").is_some() {
+        idle().seeds(5..25).jobs(1).check();
+        return;
+    }
+    for (value, expected) in [
+        ("", "seeds 5..25\n  rare bugs need more runs: set LAB_SEEDS=2000\n"),
+        ("1", "no failure in 20 runs"),
+        ("30", "no failure in 30 runs with random faults, seeds 5..35"),
+        ("many", "LAB_SEEDS=many: expected a number"),
+    ] {
+        let output = Command::new(std::env::current_exe().unwrap())
+            .envs([("IS_CHILD", "1"), ("LAB_SEEDS", value)])
+            .args(["--exact", NAME, "--nocapture"])
+            .output()
+            .unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(printed.contains(expected), "{printed}");
+    }
+}
+
 fn assert_replays(failure: &Failure) {
     let command = failure.command.as_ref().unwrap();
     let arguments = command[command.find("--include-ignored").unwrap()..].split([' ', ';']).take(4);

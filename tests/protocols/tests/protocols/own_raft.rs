@@ -125,11 +125,10 @@ fn one_leader() -> impl FnMut(&World<AnyProcess<Message>>) -> bool + Clone {
 
 #[test]
 fn the_store_is_linearizable_and_recovers() {
-    let seeds = std::env::var("SEEDS").map_or(2_000, |it| it.parse().expect("SEEDS is a number"));
     let report = simulation(|_| {})
         .always("each term has one leader", one_leader())
         .sometimes("there is a snapshot", |world| !world.disk(NODES[0]).snapshot().is_empty())
-        .seeds(0..seeds)
+        .seeds(0..2_000)
         .check();
     assert!(!report.to_string().contains(" 0 "), "a kind of fault is missing: {report}");
 }
