@@ -27,6 +27,19 @@
 //! tries the short chains one by one. The results don't depend on the number of threads. Another
 //! version may draw other faults for a seed, but a saved case keeps its meaning.
 //!
+//! With [`all_faults`](Simulation::all_faults), half of the seeds count time in messages. After a
+//! few have arrived, a fault hits a sender or a receiver, and usually ends the earlier faults. So
+//! one failover follows another, whatever the timeouts are. These runs also have *windows*, in
+//! which all messages from or to one node have the same fate. A window is one deviation:
+//!
+//! | in a case | meaning |
+//! |---|---|
+//! | `lose-from n0-n1#2 90ms` | From this message on, all messages from n0 are lost for 90 ms. |
+//! | `delay-to:200ms n0-n1#2 90ms` | Those to n1 are each 200 ms late. |
+//! | `delay-at-once-to:200ms n0-n1#2 90ms` | They arrive together and in order, after 200 ms. |
+//! | `repeat-to:…`, `repeat-at-once-to:…` | They arrive, and then again in one of these ways. |
+//! | `instead isolate n2#4 1s` | The earlier faults end when this one begins. |
+//!
 //! # Stories
 //!
 //! A story has at most 60 lines: the deviations, the violation, and the messages, writes and
@@ -37,6 +50,7 @@
 //!
 //! - The search tries the given seeds and durations, not all timings. It proves nothing beyond
 //!   the runs that its [`Report`] names.
+//! - The search opens no windows, and ends no fault early.
 //! - A node fails at one of its steps, at the start of `during`, or when another one crashes.
 //! - A crash during a [slow sync](World::set_sync_time) keeps a random prefix of the unsynced
 //!   writes. The search tries each prefix only for the writes of the latest step.
@@ -255,6 +269,7 @@ impl<'a, P: Process> Simulation<'a, P> {
     ///   and at zero after a restart. It can [drift](Self::max_drift). That includes clients.
     /// - Links [fail in one direction](Deviation::Cut), connections
     ///   [break](Deviation::Disconnect), and [syncs are slow](Deviation::SlowSync).
+    /// - Since version 0.8.0, faults also come in [chains and windows](self#which-runs-are-made).
     /// - After a pause, a node may get its messages before its overdue wake-up.
     /// - A crash can interrupt a node's first boot, unless the setup makes further steps. It can
     ///   also come between the sends of the node's last step in the setup.
@@ -293,7 +308,7 @@ impl<'a, P: Process> Simulation<'a, P> {
 
     /// Sets how long deviations last. The default is 20 ms and 500 ms. Give one duration below your
     /// protocol's timeouts, and one above them. The search tries each. Random runs draw from a
-    /// sixteenth to twice each duration.
+    /// sixteenth to twice each duration, but a fault can end early when the next one begins.
     ///
     /// # Panics
     /// If there is no duration.
@@ -306,21 +321,22 @@ impl<'a, P: Process> Simulation<'a, P> {
         self
     }
 
-    /// Lets only these nodes crash, pause or be cut off. Use it to spare clients.
+    /// Lets only these nodes crash, pause, be cut off or have a window. Use it to spare clients.
     pub fn faulty_nodes(mut self, nodes: impl IntoIterator<Item = NodeId>) -> Self {
         self.scope.nodes = Some(Vec::from_iter(nodes));
         self
     }
 
-    /// Lets at most this many nodes be down, paused or cut off at a time, and turns off
-    /// [partitions](Deviation::Partition). By default, there is no limit.
+    /// Lets at most this many nodes be down, paused, cut off or in a window at a time, and turns
+    /// off [partitions](Deviation::Partition). By default, there is no limit.
     pub fn max_faulty(mut self, nodes: usize) -> Self {
         self.scope.max_faulty = Some(nodes);
         self
     }
 
-    /// Lets only some links or kinds of messages have losses, delays and repetitions. `filter` gets
-    /// the sender, the receiver and the message. The faults of nodes still affect all messages.
+    /// Lets only some links or kinds of messages have losses, delays and repetitions, also in
+    /// windows. `filter` gets the sender, the receiver and the message. The faults of nodes still
+    /// affect all messages.
     #[doc(alias = "links")]
     pub fn faulty_messages(
         mut self,
@@ -334,6 +350,9 @@ impl<'a, P: Process> Simulation<'a, P> {
 
     /// Sets the seeds. The default is `0..1000`, and `0..1` for a search. If your nodes have random
     /// timeouts, search several seeds: another one may fail with fewer deviations.
+    ///
+    /// The environment variable `LAB_SEEDS` raises the number of random runs, and never lowers it.
+    /// The longer test uses all cores, whatever its [`jobs`](Self::jobs) are.
     ///
     /// # Panics
     /// If the range is empty.

@@ -21,7 +21,7 @@ mod transit;
 pub use errors::NotReached;
 pub use faults::{CrashPoint, DiskLost};
 pub use held::HeldMessage;
-pub(crate) use intercept::Due;
+pub(crate) use intercept::{Arriving, Due};
 pub use node::Traffic;
 pub use totals::Totals;
 

@@ -1,8 +1,8 @@
 //! A seed and a list of choices, which describe a run, and their text.
 
-use super::scope::{Deviation, Scope};
-use crate::time::duration_text;
-use crate::{NodeId, parse_time};
+use super::scope::{Deviation, Kinds, Scope};
+use crate::id::NodeId;
+use crate::time::{duration_text, parse_time};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -23,6 +23,14 @@ pub(super) struct Choice {
     pub point: Point,
     pub action: Action,
     pub lasts: Duration,
+    /// Whether the earlier faults of nodes and links end when this one begins.
+    pub takes_over: bool,
+}
+
+impl Choice {
+    pub fn new(point: Point, action: Action, lasts: Duration) -> Self {
+        Self { point, action, lasts, takes_over: false }
+    }
 }
 
 /// A place at which a run can deviate. Each link and each node counts by itself, so that most
@@ -68,6 +76,74 @@ pub(super) enum Direction {
     Both,
 }
 
+/// Gives a message and the later ones of its sender, or of its receiver, the same fate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Window {
+    pub side: Side,
+    pub fate: Fate,
+    /// Zero for a loss.
+    pub delay: Duration,
+}
+
+impl Window {
+    /// Returns the delay of the first message, in a window of this length.
+    pub fn first_delay(self, lasts: Duration) -> Duration {
+        if self.fate.is_at_once() { self.delay.max(lasts) } else { self.delay }
+    }
+}
+
+/// Whether a window has the messages from its node, or those to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Side {
+    From,
+    To,
+}
+
+impl Side {
+    pub fn node(self, from: NodeId, to: NodeId) -> NodeId {
+        if self == Self::From { from } else { to }
+    }
+
+    pub fn word(self) -> &'static str {
+        if self == Self::From { "from" } else { "to" }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    Lose,
+    /// The messages keep their spacing.
+    Delay,
+    Repeat,
+    /// The messages arrive together: after the first one's delay, but not before the window ends.
+    DelayAtOnce,
+    RepeatAtOnce,
+}
+
+impl Fate {
+    /// The words of a case, in the order of the variants.
+    const WORDS: [(Self, &str); 5] = [
+        (Self::Lose, "lose"),
+        (Self::Delay, "delay"),
+        (Self::Repeat, "repeat"),
+        (Self::DelayAtOnce, "delay-at-once"),
+        (Self::RepeatAtOnce, "repeat-at-once"),
+    ];
+
+    /// Returns the same fate for a single message.
+    pub fn action(self) -> Action {
+        match self {
+            Self::Lose => Action::Lose,
+            Self::Delay | Self::DelayAtOnce => Action::Delay,
+            Self::Repeat | Self::RepeatAtOnce => Action::Repeat,
+        }
+    }
+
+    pub fn is_at_once(self) -> bool {
+        matches!(self, Self::DelayAtOnce | Self::RepeatAtOnce)
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Lose,
@@ -92,6 +168,7 @@ pub(super) enum Action {
     SlowSync,
     /// In parts per million.
     Drift(i32),
+    Window(Window),
 }
 
 impl Action {
@@ -110,6 +187,7 @@ impl Action {
             Self::Disconnect(_) => Deviation::Disconnect,
             Self::SlowSync => Deviation::SlowSync,
             Self::Drift(_) => Deviation::Drift,
+            Self::Window(window) => window.fate.action().kind(),
         }
     }
 
@@ -142,6 +220,9 @@ impl fmt::Display for Case {
 impl fmt::Display for Choice {
     #[inline]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.takes_over {
+            f.write_str("instead ")?;
+        }
         match self.action {
             Action::TornWrite(writes) => write!(f, "tear:{writes}"),
             Action::TornSend(kept) => write!(f, "tear-sends:{kept}"),
@@ -153,6 +234,13 @@ impl fmt::Display for Choice {
             Action::Disconnect(peers) => write!(f, "disconnect:{}", peers.0),
             Action::SlowSync => write!(f, "slow-sync"),
             Action::Drift(ppm) => write!(f, "drift:{ppm}"),
+            Action::Window(Window { side, fate: Fate::Lose, .. }) => {
+                write!(f, "lose-{}", side.word())
+            }
+            Action::Window(Window { side, fate, delay }) => {
+                let (_, word) = Fate::WORDS[fate as usize];
+                write!(f, "{word}-{}:{}", side.word(), duration_text(delay))
+            }
             action => write!(f, "{}", format!("{action:?}").to_ascii_lowercase()),
         }?;
         match self.point {
@@ -190,11 +278,12 @@ impl FromStr for Case {
 
 #[inline]
 fn parse_choice(text: &str) -> Option<Choice> {
-    let mut words = text.split_ascii_whitespace();
+    let mut words = text.split_ascii_whitespace().peekable();
+    let takes_over = words.next_if_eq(&"instead").is_some();
     let action = parse_action(words.next()?)?;
     let point = parse_point(words.next()?, action)?;
     let lasts = if action.has_duration() { parse_time(words.next()?)? } else { Duration::ZERO };
-    words.next().is_none().then_some(Choice { point, action, lasts })
+    words.next().is_none().then_some(Choice { point, action, lasts, takes_over })
 }
 
 #[inline]
@@ -218,8 +307,22 @@ fn parse_action(word: &str) -> Option<Action> {
         ("disconnect", peers) => Action::Disconnect(nodes(peers)?),
         ("slow-sync", "") => Action::SlowSync,
         ("drift", ppm) => Action::Drift(ppm.parse().ok().filter(|it| *it > -1_000_000)?),
-        _ => return None,
+        (name, delay) => Action::Window(parse_window(name, delay)?),
     })
+}
+
+/// Parses the parts of a word such as `delay-from:20ms`.
+#[inline]
+fn parse_window(name: &str, delay: &str) -> Option<Window> {
+    let (fate, side) = name.rsplit_once('-')?;
+    let (fate, _) = Fate::WORDS.into_iter().find(|it| it.1 == fate)?;
+    let side = [Side::From, Side::To].into_iter().find(|it| it.word() == side)?;
+    let delay = match (fate, delay) {
+        (Fate::Lose, "") => Duration::ZERO,
+        (Fate::Lose, _) => return None,
+        _ => parse_time(delay)?,
+    };
+    Some(Window { side, fate, delay })
 }
 
 #[inline]
@@ -229,7 +332,7 @@ fn parse_point(word: &str, action: Action) -> Option<Point> {
     }
     let (place, number) = word.split_once('#')?;
     let number = number.parse().ok()?;
-    if matches!(action, Action::Lose | Action::Delay | Action::Repeat) {
+    if Kinds::OF_MESSAGES.has(action.kind()) {
         let (from, to) = place.split_once('-')?;
         Some(Point::Message { from: NodeId::parse(from)?, to: NodeId::parse(to)?, number })
     } else {

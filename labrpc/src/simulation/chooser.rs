@@ -3,6 +3,7 @@
 use super::case::{Action, Case, Choice, Direction, Nodes, Point};
 use super::dice::{Census, Dice, Offer, Tear};
 use super::scope::{Deviation, Kinds, Scope};
+use crate::NodeId;
 use std::time::Duration;
 
 pub(super) struct Chooser<'a> {
@@ -88,6 +89,16 @@ impl<'a> Chooser<'a> {
                 census.add(&offer);
                 None
             }
+        }
+    }
+
+    /// Notes a message that can arrive, even if it can't deviate.
+    #[inline]
+    pub fn on_message(&mut self, from: NodeId, to: NodeId) {
+        match &mut self.source {
+            Source::Script(_) => {}
+            Source::Random(dice) => dice.on_message(from, to),
+            Source::Counting(census) => census.has_messages = true,
         }
     }
 
@@ -184,7 +195,7 @@ impl<'a> Chooser<'a> {
         let durations =
             if action.has_duration() { &self.scope.durations[..] } else { &[Duration::ZERO] };
         for &lasts in durations {
-            branches.push(Choice { point, action, lasts });
+            branches.push(Choice::new(point, action, lasts));
         }
     }
 }

@@ -4,10 +4,15 @@
 //! another (swarm testing). It *scatters* some over all points, and *aims* others at a few
 //! [classes](Class) of points. An aim holds for the whole run, such as "cut off every second node
 //! that is elected". So a chain of faults at rare moments takes one lucky draw, and not one each.
+//!
+//! With `all_faults`, half of the seeds draw a [`Chain`] instead. Only chains have windows.
 
-use super::case::{Action, Choice, Direction, Nodes, Point};
+mod chain;
+
+use super::case::{Action, Choice, Direction, Fate, Nodes, Point, Window};
 use super::scope::{Deviation, Kinds, Scope};
 use crate::{Fingerprint, NodeId, Rng, SimTime, Writes};
+use chain::{Chain, Fault};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -82,12 +87,20 @@ pub(super) struct Census {
     points: u64,
     classes: [u64; CLASSES],
     has_slow_syncs: bool,
+    nodes: usize,
+    pub has_messages: bool,
 }
 
 impl Default for Census {
     #[inline]
     fn default() -> Self {
-        Self { points: 0, classes: [0; CLASSES], has_slow_syncs: false }
+        Self {
+            points: 0,
+            classes: [0; CLASSES],
+            has_slow_syncs: false,
+            nodes: 1,
+            has_messages: false,
+        }
     }
 }
 
@@ -95,6 +108,7 @@ impl Census {
     #[inline]
     pub fn add(&mut self, offer: &Offer) {
         self.points += 1;
+        self.nodes = offer.nodes;
         self.has_slow_syncs |= offer.kinds.has(Deviation::SlowSync);
         if let Some(Class(class)) = offer.class {
             self.classes[class] += 1;
@@ -150,6 +164,7 @@ pub(super) struct Dice<'a> {
     aims: Vec<(usize, Option<Rule>)>,
     /// The hits whose [lag](Rule::lag) is running, with the points of their faults.
     lagging: Vec<(Point, Rule)>,
+    chain: Option<Chain>,
     period_end: SimTime,
     budget: u32,
 }
@@ -173,6 +188,7 @@ impl<'a> Dice<'a> {
             tears: None,
             aims: Vec::with_capacity(16),
             lagging: Vec::new(),
+            chain: None,
             period_end: SimTime::ZERO,
             budget: BUDGET,
         };
@@ -185,7 +201,39 @@ impl<'a> Dice<'a> {
                 dice.tears = Some(Rule::draw(kind, 4, census.points, scope, &mut rng));
             }
         }
+        if scope.has_all_faults && census.has_messages && rng.chance(1, 2) {
+            dice.begin_chain(&mut rng);
+        }
         dice
+    }
+
+    /// Replaces the rules by a chain. Some runs keep those for single messages and for tears.
+    #[inline]
+    fn begin_chain(&mut self, rng: &mut Rng) {
+        let mut kinds = self.scope.kinds();
+        if !self.census.has_slow_syncs {
+            kinds.set(Deviation::SlowSync, false);
+        }
+        self.chain = Chain::draw(kinds, self.census.nodes, rng, &mut self.rng);
+        if self.chain.is_none() {
+            return;
+        }
+        self.has_drift = rng.chance(2, 3);
+        self.long_faults = rng.pick(&[2..9, 4..17, 4..17, 8..25, 8..25, 16..33]).cloned();
+        self.favourites.retain(|it| Kinds::OF_MESSAGES.has(*it));
+        self.scattered.retain(|it| Kinds::OF_MESSAGES.has(it.kind));
+        if rng.chance(2, 3) {
+            self.scattered.clear();
+            self.aimed_eighths = 0;
+            self.tears = None;
+        }
+    }
+
+    #[inline]
+    pub fn on_message(&mut self, from: NodeId, to: NodeId) {
+        if let Some(chain) = &mut self.chain {
+            chain.on_message(from, to, &mut self.rng);
+        }
     }
 
     #[inline]
@@ -218,14 +266,40 @@ impl<'a> Dice<'a> {
         let rule = if matches!(offer.point, Point::Clock(_)) {
             let rule = Rule { kind: Deviation::Drift, rarity: 1, lag: 0, duration: None };
             self.has_drift.then_some(rule)
-        } else if self.budget > 0 {
-            self.aimed_hit(offer).or_else(|| self.scattered_hit(offer))
-        } else {
+        } else if self.budget == 0 {
             None
+        } else if let Some(chain) = &mut self.chain
+            && let Some(fault) = chain.take(offer.point, offer.kinds, &mut self.rng)
+        {
+            return Some(self.draw_chained(offer, fault));
+        } else {
+            self.aimed_hit(offer).or_else(|| self.scattered_hit(offer))
         };
         let rule = rule.filter(|it| offer.kinds.has(it.kind))?;
         let action = self.draw_action(rule.kind, offer);
-        Some(self.draw_choice(offer.point, action, rule))
+        Some(self.draw_choice(offer.point, action, rule.duration))
+    }
+
+    #[inline]
+    fn draw_chained(&mut self, offer: &Offer, fault: Fault) -> Choice {
+        let action = match fault.window {
+            None => self.draw_action(fault.kind, offer),
+            Some((side, fate)) => {
+                let mut delay = Duration::ZERO;
+                if fate != Fate::Lose {
+                    delay = self.draw_length(None) / [1, 1, 2, 4][self.rng.below(4) as usize];
+                }
+                Action::Window(Window { side, fate, delay })
+            }
+        };
+        let mut choice = self.draw_choice(offer.point, action, None);
+        if fault.kind == Deviation::Crash && self.rng.chance(1, 3) {
+            // The node is back, without its memory, while the earlier faults go on.
+            choice.lasts = self.scope.durations[0];
+        } else {
+            choice.takes_over = fault.takes_over && action.has_duration();
+        }
+        choice
     }
 
     #[inline]
@@ -254,8 +328,12 @@ impl<'a> Dice<'a> {
 
     #[inline]
     fn scattered_hit(&mut self, offer: &Offer) -> Option<Rule> {
-        let hits = |rule: &Rule| offer.kinds.has(rule.kind) && rule.hits(&mut self.rng);
-        self.scattered.iter().copied().find(hits)
+        for rule in &self.scattered {
+            if offer.kinds.has(rule.kind) && rule.hits(&mut self.rng) {
+                return Some(*rule);
+            }
+        }
+        None
     }
 
     #[inline]
@@ -268,7 +346,7 @@ impl<'a> Dice<'a> {
         let writes = self.rng.below(limit) as u32;
         // Steps with several writes are rare, and only these can leave half of their work.
         let spared_writes = if self.rng.chance(1, 2) { writes } else { 0 };
-        let choice = self.draw_choice(point, Action::TornWrite(writes), rule);
+        let choice = self.draw_choice(point, Action::TornWrite(writes), rule.duration);
         Some(Tear { choice, spared_writes })
     }
 
@@ -315,18 +393,21 @@ impl<'a> Dice<'a> {
     }
 
     #[inline]
-    fn draw_choice(&mut self, point: Point, action: Action, rule: Rule) -> Choice {
-        if !action.has_duration() {
-            return Choice { point, action, lasts: Duration::ZERO };
-        }
+    fn draw_choice(&mut self, point: Point, action: Action, usual: Option<Duration>) -> Choice {
+        let lasts = if action.has_duration() { self.draw_length(usual) } else { Duration::ZERO };
+        Choice::new(point, action, lasts)
+    }
+
+    #[inline]
+    fn draw_length(&mut self, usual: Option<Duration>) -> Duration {
         let (usual, sixteenths) = if let Some(range) = &self.long_faults {
             (self.scope.longest(), self.rng.between(range.clone()))
         } else {
             let limit = 4 << self.rng.below(4);
-            let usual = rule.duration.unwrap_or_else(|| draw_duration(self.scope, &mut self.rng));
+            let usual = usual.unwrap_or_else(|| draw_duration(self.scope, &mut self.rng));
             (usual, self.rng.between(1..limit + 1))
         };
-        Choice { point, action, lasts: (usual / 16).saturating_mul(sixteenths as u32) }
+        (usual / 16).saturating_mul(sixteenths as u32)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Makes one run: applies the deviations that a chooser wants, and checks the properties.
 
 mod deviations;
+mod windows;
 
 use super::case::Case;
 use super::chooser::Chooser;
@@ -15,6 +16,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
+use windows::OpenWindow;
 
 /// Ends a run whose messages multiply, or whose time hardly advances.
 const MAX_EVENTS: u64 = 1_000_000;
@@ -93,9 +95,19 @@ enum Task {
     ReleaseTimer(NodeId),
     Mend(NodeId),
     EndSlowSync(NodeId),
+    EndWindows,
     Poke(usize),
     /// The faults last at least until now.
     Wait,
+}
+
+impl Task {
+    fn ends_fault(self) -> bool {
+        !matches!(
+            self,
+            Self::Begin | Self::ReleaseTimer(_) | Self::EndWindows | Self::Poke(_) | Self::Wait
+        )
+    }
 }
 
 #[derive(Clone, Default)]
@@ -130,6 +142,7 @@ struct Run<'r, 'a, 'c, P: Process> {
     /// When deviations can begin.
     during: Range<SimTime>,
     nodes: Vec<NodeState>,
+    windows: Vec<OpenWindow>,
     tasks: BinaryHeap<Reverse<(SimTime, Task)>>,
     events: u64,
     detail: Detail,
@@ -218,6 +231,7 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
             seen,
             watch,
             nodes: vec![NodeState::default(); nodes],
+            windows: Vec::new(),
             tasks: BinaryHeap::with_capacity(16),
             events: 0,
             detail,
@@ -376,6 +390,7 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
                 let usual = self.nodes[node.index()].usual_sync_time.take();
                 self.world.set_sync_time(node, usual.expect("its sync is slow"));
             }
+            Task::EndWindows => self.end_windows(),
             Task::Poke(number) => {
                 let node = self.test.pokes[number].node;
                 self.nodes[node.index()].pokes.push_back(number);

@@ -1,13 +1,14 @@
 //! Which deviations a simulation allows.
 
-use crate::NodeId;
+use crate::id::NodeId;
 use std::fmt::{self, Write};
 use std::ops::Range;
 use std::time::Duration;
 
 /// A kind of fault in a [`Simulation`](crate::Simulation). Most have a
 /// [duration](crate::Simulation::durations). The kinds from `Cut` on happen only with
-/// [`all_faults`](crate::Simulation::all_faults), and were added in version 0.7.0.
+/// [`all_faults`](crate::Simulation::all_faults), and were added in version 0.7.0. A
+/// [window](crate::simulation#which-runs-are-made) counts as one `Lose`, `Delay` or `Repeat`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 #[doc(alias = "fault")]

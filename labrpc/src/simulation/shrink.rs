@@ -3,12 +3,13 @@
 
 use super::Simulation;
 use super::campaign::Campaign;
-use super::case::{Action, Case, Point};
+use super::case::{Action, Case, Choice, Point, Window};
 use super::chooser::Chooser;
 use super::dice::Dice;
 use super::run::{Broken, Outcome};
 use super::scope::Scope;
 use crate::{Process, Rng};
+use std::time::Duration;
 
 /// How many events it may take to shrink the first failure, and at most for each later stage.
 const MAX_EFFORT: u64 = 5_000_000;
@@ -54,28 +55,31 @@ impl<P: Process> Simulation<'_, P> {
         }
     }
 
-    /// Takes out of a failure what a reader would wrongly suspect: real clocks, and the unusual
-    /// forms of its deviations.
+    /// Takes out of a failure what a reader would wrongly suspect: real clocks, the unusual forms
+    /// of its deviations, and the needless length of windows.
     pub(super) fn simplify(&self, mut best: Outcome, broken: &Broken) -> Outcome {
         let attempt = |best: &mut Outcome, case: Case| {
             let outcome = self.outcome_of(&case);
-            if outcome.breaks(broken) {
+            let still_fails = outcome.breaks(broken);
+            if still_fails {
                 *best = outcome;
             }
+            still_fails
         };
         if best.case.is_real {
             let case = Case { is_real: false, ..best.case.clone() };
             attempt(&mut best, case);
         }
-        for at in 0..best.case.choices.len() {
-            let mut case = best.case.clone();
-            let Some(choice) = case.choices.get_mut(at) else { break };
-            choice.action = match choice.action {
-                Action::TornWrite(_) | Action::TornSend(_) | Action::Outage(_) => Action::Crash,
-                Action::Stall => Action::Pause,
-                _ => continue,
-            };
-            attempt(&mut best, case);
+        let mut at = 0;
+        'choices: while let Some(&choice) = best.case.choices.get(at) {
+            for simpler in simpler_forms(choice, self.scope.durations[0] / 16) {
+                let mut case = best.case.clone();
+                case.choices[at] = simpler;
+                if attempt(&mut best, case) {
+                    continue 'choices;
+                }
+            }
+            at += 1;
         }
         best
     }
@@ -184,6 +188,34 @@ impl<P: Process> Shrinker<'_, '_, P> {
             }
         }
     }
+}
+
+/// Lists the forms of a deviation that are easier to follow, the simplest first.
+#[inline]
+fn simpler_forms(choice: Choice, shortest: Duration) -> Vec<Choice> {
+    let mut forms = Vec::new();
+    if choice.takes_over {
+        forms.push(Choice { takes_over: false, ..choice });
+    }
+    match choice.action {
+        Action::TornWrite(_) | Action::TornSend(_) | Action::Outage(_) => {
+            forms.push(Choice { action: Action::Crash, ..choice });
+        }
+        Action::Stall => forms.push(Choice { action: Action::Pause, ..choice }),
+        Action::Window(window) => {
+            let lasts = window.first_delay(choice.lasts);
+            forms.push(Choice { action: window.fate.action(), lasts, ..choice });
+            if choice.lasts / 2 > shortest {
+                forms.push(Choice { lasts: choice.lasts / 2, ..choice });
+            }
+            if window.delay / 2 > shortest {
+                let action = Action::Window(Window { delay: window.delay / 2, ..window });
+                forms.push(Choice { action, ..choice });
+            }
+        }
+        _ => {}
+    }
+    forms
 }
 
 /// Returns a case that lacks one deviation, or has it changed. Later ones may move.

@@ -118,6 +118,11 @@ impl<P: Process> World<P> {
         &self.flight(message.slot).bytes
     }
 
+    /// Returns about when a message was due. On an ordered link, it may have waited for others.
+    pub(crate) fn due_time(&self, message: Arriving) -> SimTime {
+        if self.links.are_ordered { self.flight(message.slot).sent } else { self.now }
+    }
+
     pub(crate) fn read(&self, message: Arriving) -> Option<P::Message> {
         (self.codec.decode)(&self.flight(message.slot).bytes).ok()
     }

@@ -8,6 +8,7 @@ mod ordered;
 mod paxos;
 mod search;
 mod two_phase;
+mod windows;
 
 use labrpc::NodeId;
 use std::time::Duration;

@@ -5,8 +5,10 @@ use crate::simulation::case::{Action, Choice, Direction, Nodes, Point};
 use crate::simulation::dice::{Class, Offer};
 use crate::simulation::scope::{Deviation, Kinds};
 use crate::simulation::story::{self, DEVIATION, THIS_STEP};
-use crate::world::Due;
+use crate::world::{Arriving, Due};
 use crate::{CrashPoint, NodeId, Process, SimTime, World};
+use std::cmp::Reverse;
+use std::time::Duration;
 
 /// What a step has done.
 #[derive(Clone, Copy)]
@@ -23,7 +25,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
 
     /// Returns whether this node may fail beside those that have failed already.
     #[inline]
-    fn may_fail(&self, node: NodeId) -> bool {
+    pub(super) fn may_fail(&self, node: NodeId) -> bool {
         let scope = &self.test.scope;
         let others = self.world.ids().filter(|id| *id != node && self.is_faulty(*id));
         let has_room = scope.max_faulty.is_none_or(|most| others.count() < most);
@@ -36,7 +38,8 @@ impl<P: Process> Run<'_, '_, '_, P> {
 
     fn is_faulty(&self, node: NodeId) -> bool {
         let has_cuts = !self.nodes[node.index()].cuts.is_empty();
-        has_cuts || !self.is_running(node) || self.world.links().is_isolated(node)
+        let has_window = self.windows.iter().any(|it| it.node == node);
+        has_cuts || has_window || !self.is_running(node) || self.world.links().is_isolated(node)
     }
 
     fn offer(&self, point: Point, kinds: Kinds, class: Option<Class>) -> Offer {
@@ -44,7 +47,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
     }
 
     /// Notes a deviation, and schedules its end. See [`story::describe`] for `object`.
-    fn record(
+    pub(super) fn record(
         &mut self,
         node: NodeId,
         choice: Choice,
@@ -53,6 +56,9 @@ impl<P: Process> Run<'_, '_, '_, P> {
     ) {
         self.chooser.on_applied(choice);
         self.watch.on_applied(choice);
+        if choice.takes_over {
+            self.end_faults();
+        }
         // The run waits for the end of `during` anyway.
         if end != Task::Wait || self.world.now() + choice.lasts > self.during.end {
             self.schedule(choice.lasts, end);
@@ -61,6 +67,19 @@ impl<P: Process> Run<'_, '_, '_, P> {
             let text = story::describe(choice, &object(self.world));
             self.world.annotate(node, DEVIATION, text);
         }
+    }
+
+    /// Ends the faults of nodes and links, and closes the windows.
+    fn end_faults(&mut self) {
+        let now = self.world.now();
+        let mut tasks = std::mem::take(&mut self.tasks).into_vec();
+        for Reverse((at, task)) in &mut tasks {
+            if task.ends_fault() {
+                *at = now;
+            }
+        }
+        self.tasks = tasks.into();
+        self.close_windows();
     }
 
     // ---- at the start ------------------------------------------------------------------------
@@ -102,14 +121,23 @@ impl<P: Process> Run<'_, '_, '_, P> {
 
     /// Lets a message deviate. Returns whether the event still happens now.
     pub(super) fn lets_pass(&mut self, due: Due) -> bool {
-        if !self.may_deviate() {
+        if !self.may_deviate() && self.windows.is_empty() {
             return true;
         }
         let Some(message) = self.world.claim(due) else { return true };
         let (from, to, number) = (message.from, message.to, message.number);
-        if let Some(filter) = &self.test.filter
-            && !self.world.read(message).is_some_and(|it| filter(from, to, &it))
-        {
+        let is_accepted =
+            self.test.filter.as_ref().is_none_or(|filter| {
+                self.world.read(message).is_some_and(|it| filter(from, to, &it))
+            });
+        if is_accepted && let Some(open) = self.window_of(message) {
+            return self.apply_window(open, message);
+        }
+        if !self.may_deviate() {
+            return true;
+        }
+        self.chooser.on_message(from, to);
+        if !is_accepted {
             return true;
         }
         let mut kinds = Kinds::OF_MESSAGES;
@@ -117,13 +145,21 @@ impl<P: Process> Run<'_, '_, '_, P> {
         let class = Class::of_message(self.world.bytes(message));
         let offer = self.offer(Point::Message { from, to, number }, kinds, Some(class));
         let Some(choice) = self.chooser.choose(offer) else { return true };
-        self.record(to, choice, Task::Wait, |world| world.describe(message));
-        match choice.action {
-            Action::Lose => self.world.lose(message),
-            Action::Delay => self.world.delay(message, choice.lasts),
-            _ => self.world.repeat(message, choice.lasts),
+        if let Action::Window(window) = choice.action {
+            return self.open_window(choice, window, message);
         }
-        choice.action == Action::Repeat
+        self.record(to, choice, Task::Wait, |world| world.describe(message));
+        self.apply(choice.action, choice.lasts, message)
+    }
+
+    /// Loses, delays or repeats a message. Returns whether it still arrives now.
+    pub(super) fn apply(&mut self, action: Action, delay: Duration, message: Arriving) -> bool {
+        match action {
+            Action::Lose => self.world.lose(message),
+            Action::Delay => self.world.delay(message, delay),
+            _ => self.world.repeat(message, delay),
+        }
+        action == Action::Repeat
     }
 
     // ---- within a step -----------------------------------------------------------------------
@@ -307,7 +343,6 @@ impl<P: Process> Run<'_, '_, '_, P> {
         for other in self.peers(node, others) {
             if self.is_running(other) && self.may_fail(other) {
                 self.world.crash_after_sending(other);
-                self.schedule(choice.lasts, Task::Restart(other));
                 crashed.push(other);
             }
         }
@@ -315,5 +350,8 @@ impl<P: Process> Run<'_, '_, '_, P> {
             let with = if crashed.is_empty() { "" } else { ", together with " };
             format!("{moment}{with}{}", story::list(&crashed))
         });
+        for other in crashed {
+            self.schedule(choice.lasts, Task::Restart(other));
+        }
     }
 }

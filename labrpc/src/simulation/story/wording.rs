@@ -1,6 +1,6 @@
 //! The words of a story.
 
-use crate::simulation::case::{Action, Choice, Direction, Point};
+use crate::simulation::case::{Action, Choice, Direction, Point, Window};
 use crate::{Event, NodeId, Record};
 
 /// What the note of a deviation says in a trace.
@@ -12,7 +12,10 @@ pub const THIS_STEP: &str = "this step";
 /// Says what a deviation does. `object` is its message, its other nodes, or the moment of a crash.
 #[inline]
 pub(in crate::simulation) fn describe(choice: Choice, object: &str) -> String {
-    let Choice { point, action, lasts } = choice;
+    let Choice { point, action, lasts, takes_over } = choice;
+    if takes_over {
+        return describe(Choice::new(point, action, lasts), object) + "; earlier faults end now";
+    }
     let subject = match point {
         Point::Message { from, to, .. } => message(object, from, to),
         Point::Step { node, .. } | Point::Clock(node) => node.to_string(),
@@ -21,6 +24,15 @@ pub(in crate::simulation) fn describe(choice: Choice, object: &str) -> String {
         Action::Lose => format!("{subject} is lost"),
         Action::Delay => format!("{subject} is delayed by {lasts:?}"),
         Action::Repeat => format!("{subject} will arrive again after {lasts:?}"),
+        Action::Window(window @ Window { side, fate, .. }) => {
+            let Point::Message { from, to, .. } = point else { return subject };
+            let rest = format!("{} {} for {lasts:?}", side.word(), side.node(from, to));
+            let delay = window.first_delay(lasts);
+            let first = describe(Choice::new(point, fate.action(), delay), object);
+            let verb = if fate.action() == Action::Repeat { "will" } else { "are" };
+            let order = if fate.is_at_once() { ": they arrive at once" } else { "" };
+            format!("{first}, and so {verb} all messages {rest}{order}")
+        }
         Action::Pause => format!("{subject} pauses for {lasts:?}"),
         Action::Stall => {
             format!("{subject} pauses for {lasts:?}, and then gets messages before its timer fires")

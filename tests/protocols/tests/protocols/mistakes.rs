@@ -6,9 +6,9 @@ use protocols::versions;
 const TOO_RARE: &str = "kafka::JoinsBeforeEpochStart";
 
 #[test]
-fn the_mistakes_are_found_and_told_briefly() {
+fn the_default_seeds_find_the_mistakes_and_tell_them_briefly() {
     for version in versions().iter().filter(|it| !it.is_correct && it.name != TOO_RARE) {
-        let failure = version.run(0..10_000).expect_err(&version.name);
+        let failure = version.run(0..1_000).expect_err(&version.name);
         let is_property = ["always", "eventually"].iter().any(|it| failure.reason.starts_with(it));
         let is_short = failure.deviations <= 6 && failure.to_string().lines().count() <= 60;
         assert!(is_property && is_short, "{}: {failure}", version.name);
