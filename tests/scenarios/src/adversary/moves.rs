@@ -1,4 +1,4 @@
-//! Draws a run as a series of *rounds*. In each, something becomes [pending](pending), and stays
+//! Draws a run as a series of *rounds*. In each, something becomes [pending], and stays
 //! so during a round trip: a [shard](shards) or a [server's role](servers) leaves and comes back.
 //! Each boundary of the trip may release what is pending, and repeat old messages.
 //!
