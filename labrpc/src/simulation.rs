@@ -38,7 +38,7 @@
 //! | `delay-to:200ms n0-n1#2 90ms` | Those to n1 are each 200 ms late. |
 //! | `delay-at-once-to:200ms n0-n1#2 90ms` | They arrive together and in order, after 200 ms. |
 //! | `repeat-to:…`, `repeat-at-once-to:…` | They arrive, and then again in one of these ways. |
-//! | `instead isolate n2#4 1s` | The earlier faults end when this one begins. |
+//! | `instead isolate n2#4 1s` | The earlier faults end when this one begins. Delayed messages stay late. |
 //!
 //! # Stories
 //!
@@ -300,7 +300,8 @@ impl<'a, P: Process> Simulation<'a, P> {
         self
     }
 
-    /// Sets when deviations can begin. The default is the first 2 s.
+    /// Sets when deviations can begin. The default is the first 2 s. A
+    /// [window](self#which-runs-are-made) closes at the end of this time.
     pub fn during(mut self, times: Range<Duration>) -> Self {
         self.scope.during = times;
         self
@@ -308,7 +309,7 @@ impl<'a, P: Process> Simulation<'a, P> {
 
     /// Sets how long deviations last. The default is 20 ms and 500 ms. Give one duration below your
     /// protocol's timeouts, and one above them. The search tries each. Random runs draw from a
-    /// sixteenth to twice each duration, but a fault can end early when the next one begins.
+    /// small fraction to twice each duration, and a fault can end early when the next one begins.
     ///
     /// # Panics
     /// If there is no duration.
@@ -322,6 +323,7 @@ impl<'a, P: Process> Simulation<'a, P> {
     }
 
     /// Lets only these nodes crash, pause, be cut off or have a window. Use it to spare clients.
+    /// A window at a server still affects that server's messages to or from a client.
     pub fn faulty_nodes(mut self, nodes: impl IntoIterator<Item = NodeId>) -> Self {
         self.scope.nodes = Some(Vec::from_iter(nodes));
         self
@@ -352,7 +354,6 @@ impl<'a, P: Process> Simulation<'a, P> {
     /// timeouts, search several seeds: another one may fail with fewer deviations.
     ///
     /// The environment variable `LAB_SEEDS` raises the number of random runs, and never lowers it.
-    /// The longer test uses all cores, whatever its [`jobs`](Self::jobs) are.
     ///
     /// # Panics
     /// If the range is empty.

@@ -36,11 +36,6 @@ pub(super) struct Campaign<'t, 'a, P: Process> {
     jobs: usize,
 }
 
-#[inline]
-fn cores() -> usize {
-    thread::available_parallelism().map_or(1, usize::from)
-}
-
 impl<P: Process> Simulation<'_, P> {
     pub(super) fn run_with(&self, strategy: &Strategy) -> Result<Report, Box<Failure>> {
         let seeds = |usual| self.seeds.clone().unwrap_or(usual);
@@ -73,15 +68,12 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
     pub fn new(test: &'t Simulation<'a, P>) -> Self {
         let reached = test.sometimes.iter().map(|it| (it.name.clone(), 0)).collect();
         let report = Report::new(&test.scope, test.filter.is_some(), reached);
+        let cores = || thread::available_parallelism().map_or(1, usize::from);
         Self { test, report, wanted: None, jobs: test.jobs.unwrap_or_else(cores) }
     }
 
     fn try_random(&mut self, mut seeds: Range<u64>) -> Result<(), Found> {
-        let requested_end = seeds.start.saturating_add(command::requested_runs());
-        if requested_end > seeds.end {
-            seeds.end = requested_end;
-            self.jobs = self.jobs.max(cores());
-        }
+        seeds.end = seeds.end.max(seeds.start.saturating_add(command::requested_runs()));
         let (test, census) = (self.test, self.test.census());
         for first in seeds.clone().step_by(BATCH) {
             let count = (seeds.end - first).min(BATCH as u64) as usize;

@@ -201,7 +201,9 @@ impl<'a> Dice<'a> {
                 dice.tears = Some(Rule::draw(kind, 4, census.points, scope, &mut rng));
             }
         }
-        if scope.has_all_faults && census.has_messages && rng.chance(1, 2) {
+        let has_victims =
+            scope.max_faulty != Some(0) && scope.nodes.as_ref().is_none_or(|it| !it.is_empty());
+        if scope.has_all_faults && has_victims && census.has_messages && rng.chance(1, 2) {
             dice.begin_chain(&mut rng);
         }
         dice

@@ -51,6 +51,7 @@ impl Simulated {
 pub(crate) struct Due {
     /// The node that may take a step.
     pub node: NodeId,
+    at: SimTime,
     event: QueuedEvent,
 }
 
@@ -61,6 +62,8 @@ pub(crate) struct Arriving {
     pub to: NodeId,
     /// Its number on its link, from 0.
     pub number: u64,
+    /// When it was due. On an ordered link, it may have waited for others since then.
+    pub due: SimTime,
     slot: u32,
 }
 
@@ -87,17 +90,22 @@ impl<P: Process> World<P> {
         self.last_stepped = None;
         loop {
             let event = self.pop_event(limit)?;
+            let mut at = self.now;
             let slot = match event {
                 QueuedEvent::Arrival(slot) => Some(slot),
-                QueuedEvent::LinkDue(from, to) => self.take_due(from, to),
+                QueuedEvent::LinkDue(from, to) => {
+                    at = self.links.at(from, to).in_order.front().map_or(at, |it| it.0);
+                    self.take_due(from, to)
+                }
                 QueuedEvent::Timer(node)
                 | QueuedEvent::Greetings(node)
                 | QueuedEvent::ServiceDone(node, _)
                 | QueuedEvent::SyncDone(node, _)
-                | QueuedEvent::BatchDone(node, _) => return Some(Due { node, event }),
+                | QueuedEvent::BatchDone(node, _) => return Some(Due { node, at, event }),
             };
             if let Some(slot) = slot {
-                return Some(Due { node: self.flight(slot).to, event: QueuedEvent::Arrival(slot) });
+                let node = self.flight(slot).to;
+                return Some(Due { node, at, event: QueuedEvent::Arrival(slot) });
             }
         }
     }
@@ -111,16 +119,12 @@ impl<P: Process> World<P> {
         let QueuedEvent::Arrival(slot) = due.event else { return None };
         let number = self.in_flight[slot as usize].as_mut()?.number.take()?;
         let flight @ &InFlight { from, to, .. } = self.flight(slot);
-        self.loss_on_arrival(flight).is_none().then_some(Arriving { from, to, number, slot })
+        let message = Arriving { from, to, number, due: due.at, slot };
+        self.loss_on_arrival(flight).is_none().then_some(message)
     }
 
     pub(crate) fn bytes(&self, message: Arriving) -> &[u8] {
         &self.flight(message.slot).bytes
-    }
-
-    /// Returns about when a message was due. On an ordered link, it may have waited for others.
-    pub(crate) fn due_time(&self, message: Arriving) -> SimTime {
-        if self.links.are_ordered { self.flight(message.slot).sent } else { self.now }
     }
 
     pub(crate) fn read(&self, message: Arriving) -> Option<P::Message> {
@@ -199,7 +203,7 @@ impl<P: Process> World<P> {
                 self.in_flight[slot as usize]
                 && from == id
             {
-                messages.push(Arriving { from, to, number, slot });
+                messages.push(Arriving { from, to, number, due: self.now, slot });
             }
         }
         messages.sort_by_key(|it| (it.to, it.number));

@@ -133,7 +133,7 @@ fn a_replay_says_which_deviations_have_happened() {
 /// Runs itself in another process, with the variable and the arguments of the printed command.
 #[test]
 fn the_command_replays_only_its_own_simulation() {
-    assert_eq!(idle().check().runs(), 1_000);
+    assert!(idle().check().runs() >= 1_000);
     let failure = two_phase::simulation(Some(two_phase::Mistake::AbortsAlone)).run().unwrap_err();
     if std::env::var_os("LABRPC_REPLAY").is_some() {
         println!("{failure}");
@@ -147,13 +147,15 @@ fn the_command_replays_only_its_own_simulation() {
 fn a_variable_raises_the_number_of_runs() {
     const NAME: &str = "failures::a_variable_raises_the_number_of_runs";
     if std::env::var_os("IS_CHILD").is_some() {
-        idle().seeds(5..25).jobs(1).check();
+        let caller = std::thread::current().id();
+        let test = idle().seeds(5..25).jobs(1);
+        test.finally("there is one thread", move |_| std::thread::current().id() == caller).check();
         return;
     }
     for (value, expected) in [
         ("", "seeds 5..25\n  rare bugs need more runs: set LAB_SEEDS=2000\n"),
         ("1", "no failure in 20 runs"),
-        ("30", "no failure in 30 runs with random faults, seeds 5..35"),
+        ("9000", "runs with random faults, seeds 5..9005"),
         ("many", "LAB_SEEDS=many: expected a number"),
     ] {
         let output = Command::new(std::env::current_exe().unwrap())

@@ -5,6 +5,7 @@ use labrpc::{
     Context, Deviation, Instant, Network, NodeId, Process, SimTime, Simulation, Wire, World,
 };
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 const C: NodeId = NodeId::new(2);
 
@@ -87,7 +88,7 @@ fn the_messages_of_a_window_share_its_fate() {
 #[test]
 fn delays_do_not_add_up_on_an_ordered_link() {
     let got = arrivals(ordered_setup, B, "delay-to:15ms n0-n1#1 25ms");
-    assert_eq!(got, "0@1 1@25 2@35 3@45 4@45 5@51 6@61 7@71");
+    assert_eq!(got, "0@1 1@26 2@36 3@46 4@46 5@51 6@61 7@71");
 }
 
 #[test]
@@ -136,6 +137,30 @@ fn random_windows_respect_the_settings() {
         .faulty_messages(|_, to, _| to == B)
         .finally("C is spared", |world| gets_each_once(world, C))
         .check();
+}
+
+#[test]
+fn a_window_closes_when_the_time_for_deviations_ends() {
+    Simulation::new(setup)
+        .during(ms(0)..ms(25))
+        .finally("later messages arrive", |world| world.node(B).unwrap().got == [0, 3, 4, 5, 6, 7])
+        .replay_exactly("seed 0, lose-to n0-n1#1 1s")
+        .check();
+}
+
+#[test]
+fn most_runs_lose_a_message_even_if_no_node_may_fail() {
+    static WHOLE: AtomicU64 = AtomicU64::new(0);
+    let report = random(setup, &[Deviation::Lose])
+        .max_faulty(0)
+        .finally("it is counted", |world| {
+            let has_all = gets_each_once(world, B) && gets_each_once(world, C);
+            WHOLE.fetch_add(has_all.into(), Relaxed);
+            true
+        })
+        .check();
+    let whole = WHOLE.load(Relaxed);
+    assert!(whole * 10 < report.runs(), "{whole} runs lose nothing");
 }
 
 #[test]

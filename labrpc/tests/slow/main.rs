@@ -51,7 +51,7 @@ fn three_mistakes_in_primary_backup() {
 fn raise_no_alarm(runs: u64) {
     fn check<P: Process>(test: Simulation<'_, P>, runs: u64) {
         let test = test.seeds(0..runs);
-        assert_eq!(test.check().runs(), runs);
+        assert!(test.check().runs() >= runs);
         assert_eq!(test.seeds(0..1).search(9, runs).check().runs(), runs);
     }
     check(paxos::simulation(None), runs);

@@ -110,6 +110,10 @@ fn run(args: &[&str], limit: Duration) -> Result<(), String> {
 }
 
 fn main() -> ExitCode {
+    if std::env::var_os("LAB_SEEDS").is_some() {
+        eprintln!("LAB_SEEDS would add runs that this program doesn't count; unset it");
+        return ExitCode::FAILURE;
+    }
     let args: Vec<_> = std::env::args().skip(1).collect();
     let args: Vec<_> = args.iter().map(String::as_str).collect();
     if let Err(why) = run(&args, Duration::from_secs(60)) {

@@ -24,7 +24,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
             return true;
         }
         let now = self.world.now();
-        let closes = now + choice.lasts;
+        let closes = self.during.end.min(now + choice.lasts);
         let start = if window.fate.is_at_once() { now } else { closes };
         let ends = start + window.first_delay(choice.lasts);
         let open = OpenWindow { window, node, closes, ends };
@@ -36,7 +36,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
 
     pub(super) fn apply_window(&mut self, open: OpenWindow, message: Arriving) -> bool {
         let Window { fate, delay, .. } = open.window;
-        let at = if fate.is_at_once() { open.ends } else { self.world.due_time(message) + delay };
+        let at = if fate.is_at_once() { open.ends } else { message.due + delay };
         self.apply(fate.action(), at.since(self.world.now()), message)
     }
 
@@ -56,7 +56,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
     pub(super) fn window_of(&self, message: Arriving) -> Option<OpenWindow> {
         self.windows.iter().copied().find(|open| {
             open.node == open.window.side.node(message.from, message.to)
-                && self.world.due_time(message) < open.closes
+                && message.due < open.closes
         })
     }
 }

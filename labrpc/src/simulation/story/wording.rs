@@ -30,7 +30,7 @@ pub(in crate::simulation) fn describe(choice: Choice, object: &str) -> String {
             let delay = window.first_delay(lasts);
             let first = describe(Choice::new(point, fate.action(), delay), object);
             let verb = if fate.action() == Action::Repeat { "will" } else { "are" };
-            let order = if fate.is_at_once() { ": they arrive at once" } else { "" };
+            let order = if fate.is_at_once() { ", which arrive together with it" } else { "" };
             format!("{first}, and so {verb} all messages {rest}{order}")
         }
         Action::Pause => format!("{subject} pauses for {lasts:?}"),
