@@ -145,13 +145,17 @@ fn the_command_replays_only_its_own_simulation() {
 /// Runs itself in other processes, with the variable.
 #[test]
 fn a_variable_raises_the_number_of_runs() {
-    const NAME: &str = "failures::a_variable_raises_the_number_of_runs";
     if std::env::var_os("IS_CHILD").is_some() {
         let caller = std::thread::current().id();
         let test = idle().seeds(5..25).jobs(1);
         test.finally("there is one thread", move |_| std::thread::current().id() == caller).check();
-        return;
+    } else {
+        assert_runs_of_children();
     }
+}
+
+fn assert_runs_of_children() {
+    const NAME: &str = "failures::a_variable_raises_the_number_of_runs";
     for (value, expected) in [
         ("", "seeds 5..25\n  rare bugs need more runs: set LAB_SEEDS=2000\n"),
         ("1", "no failure in 20 runs"),
