@@ -144,6 +144,7 @@ fn the_command_replays_only_its_own_simulation() {
 
 /// Runs itself in other processes, with the variable.
 #[test]
+#[expect(clippy::disallowed_methods, reason = "it checks which thread makes the runs")]
 fn a_variable_raises_the_number_of_runs() {
     if std::env::var_os("IS_CHILD").is_some() {
         let caller = std::thread::current().id();
