@@ -225,7 +225,7 @@ fn a_hang_while_a_violation_is_shrunk_does_not_replace_it() {
 fn a_grade_says_how_many_runs_the_adversary_has_decided() {
     says(
         "lab4a run adversary_4ax --graded --seeds 2",
-        &["adversary_4ax decided 14 of the 14 runs of its passing seeds."],
+        &["adversary_4ax decided 12 of the 12 runs of its passing seeds."],
     );
 }
 

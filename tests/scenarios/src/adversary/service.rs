@@ -75,6 +75,11 @@ pub(super) trait Service {
         None
     }
 
+    /// Returns whether operations have keys, so that each write can be read back.
+    fn has_keys(&self) -> bool {
+        true
+    }
+
     /// Prepares the service for its first client.
     fn start(&self) -> Pending<'static, Outcome> {
         Box::pin(async { Ok(()) })

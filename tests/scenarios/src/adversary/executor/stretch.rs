@@ -44,7 +44,7 @@ impl<C: Testbed> Executor<C> {
 
     /// Lets a new client read the keys that only the stretches have written.
     pub(super) async fn read_new_keys(&mut self) {
-        if !self.new_keys.is_empty() {
+        if self.service.has_keys() && !self.new_keys.is_empty() {
             self.tell("a new client reads what the other new clients have written".to_string());
             self.many_calls(Kind::Get, self.new_keys.clone()).await;
         }

@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 pub const MASTER: Subject<ShardCluster> = Subject {
-    runs: 7,
+    runs: 6,
     max_raft_states: &[None],
     dimensions: &[Outage, Clerks, Calls(Kind::Put)],
     boot: |lab, load| {
@@ -34,6 +34,10 @@ struct Master {
 impl Service for Master {
     fn layout(&self) -> Layout {
         Layout::single(self.lab.masters(), true)
+    }
+
+    fn has_keys(&self) -> bool {
+        false
     }
 
     fn client(&self) -> Caller {
