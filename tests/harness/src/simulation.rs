@@ -167,6 +167,7 @@ impl Simulation {
         self.world.set_trace(Trace::off());
     }
 
+    /// The extra time may be a fifth as busy as the limit on the rate allows.
     pub(crate) fn add_time(&mut self, time: Duration) {
         self.limits.time += time;
         self.limits.steps += time.as_secs() * self.limits.rate / 5;

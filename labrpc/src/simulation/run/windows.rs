@@ -10,7 +10,7 @@ use crate::{NodeId, Process, SimTime};
 pub(super) struct OpenWindow {
     window: Window,
     pub node: NodeId,
-    /// It has the messages that are due before this time.
+    /// It affects the messages that are due before this time.
     closes: SimTime,
     /// When its last message arrives.
     ends: SimTime,
@@ -45,14 +45,14 @@ impl<P: Process> Run<'_, '_, '_, P> {
         self.windows.retain(|it| it.ends > now);
     }
 
-    /// Lets later messages pass. Those that a window has already keep their times.
+    /// Lets later messages pass. Messages that are already delayed stay delayed.
     pub(super) fn close_windows(&mut self) {
         for open in &mut self.windows {
             open.closes = open.closes.min(self.world.now());
         }
     }
 
-    /// Returns the oldest window that has this message.
+    /// Returns the oldest window that affects this message.
     pub(super) fn window_of(&self, message: Arriving) -> Option<OpenWindow> {
         self.windows.iter().copied().find(|open| {
             open.node == open.window.side.node(message.from, message.to)

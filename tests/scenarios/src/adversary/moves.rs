@@ -271,7 +271,7 @@ impl<'a, C: Testbed> Mover<'a, C> {
         self.executor.leader(servers)
     }
 
-    /// Chooses an idle client or operator, most often one of the first two, which so get a past.
+    /// Chooses an idle client or operator. Prefers the first two, so that they make many calls.
     fn idle(&mut self, is_operator: bool) -> Option<usize> {
         let all = if is_operator { CLIENTS..self.executor.callers.len() } else { 0..CLIENTS };
         let mut chosen = None;

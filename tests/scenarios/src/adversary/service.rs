@@ -23,7 +23,7 @@ const STRETCH_EVERY: u64 = 40;
 
 /// A lab, as the adversary tests it.
 pub struct Subject<C> {
-    /// The number of runs for each seed. They take up to a quarter of the lab's CPU time.
+    /// The number of runs for each seed. They take up to about a third of the lab's CPU time.
     pub(super) runs: u64,
     /// Each run has one of these limits.
     pub(super) max_raft_states: &'static [Option<usize>],

@@ -57,7 +57,7 @@ pub enum Step {
         node: NodeId,
         speed: Speed,
     },
-    /// Moves a node's clock ahead by up to two minutes.
+    /// Moves a node's clock ahead by about two minutes.
     Jump(NodeId),
     /// Makes a server's election timer fire early.
     Elect(NodeId),

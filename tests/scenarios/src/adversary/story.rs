@@ -79,7 +79,8 @@ impl Story {
             return;
         }
         let mut text = format!("\nWhat happened ({}):", self.setup.borrow());
-        // A history is checked at the end, long after the wrong reply.
+        // A history is checked at the end, long after the wrong reply. But a lost shard has the
+        // time at which its move got stuck, and the fault that deletes it may come later.
         let is_wrong_reply = failure.kind() == FailureKind::Unsafe
             && failure.property != Unsafe::NoShardIsLost.name();
         for (position, line) in self.lines.borrow().iter().enumerate() {

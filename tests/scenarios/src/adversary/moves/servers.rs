@@ -17,7 +17,7 @@ impl<C: Testbed> Mover<'_, C> {
             servers = self.last_answerer().unwrap_or(servers);
         }
         if self.rng.chance(3, 5) {
-            // The snapshot is from before the end of what was pending.
+            // The restart then returns to a state in which these messages were still awaited.
             self.release_all().await;
             self.work().await;
         } else if self.rng.chance(1, 2) {
@@ -165,8 +165,8 @@ impl<C: Testbed> Mover<'_, C> {
         }
     }
 
-    /// Lets another leader replace the entry that a leader has just proposed. The other is cut
-    /// off from what has caused that entry, and the first leads again.
+    /// Lets a follower lead briefly, and replace the entry that the leader has just proposed. The
+    /// follower hears no outside node, so it can't propose that entry itself.
     pub(super) async fn lose_entry(&mut self, leader: NodeId, followers: &[NodeId]) {
         let peers = Links::between(&[leader], followers);
         let mut outside = self.executor.nodes();

@@ -21,7 +21,7 @@ const HARMS: [Harm; 6] =
 impl<C: Testbed> Mover<'_, C> {
     pub(super) async fn shard_trip(&mut self) {
         self.move_shard().await;
-        // The shard may be called back before it has arrived.
+        // Without this pause, the shard is called back before it has arrived.
         if self.rng.chance(5, 6) {
             self.meanwhile().await;
         }
@@ -65,13 +65,13 @@ impl<C: Testbed> Mover<'_, C> {
     /// Changes the configuration many times, perhaps during a stalled move. Then lets the groups
     /// catch up.
     pub(super) async fn stretch_configurations(&mut self, scale: u64) {
-        let others = std::mem::take(&mut self.holds);
+        let client_holds = std::mem::take(&mut self.holds);
         if self.rng.chance(1, 2) {
             self.hold_change().await;
         }
         self.step(Step::Stretch { dimension: Dimension::Configurations, scale }).await;
         self.release_all().await;
-        self.holds = others;
+        self.holds = client_holds;
         if !self.executor.layout.has_controllers {
             // The groups fall quiet when they have caught up. The count only bounds the wait.
             let servers = self.executor.layout.servers();
