@@ -3,8 +3,10 @@
 use crate::error::{Cause, Error};
 use crate::journal::Journal;
 use crate::logging::{info, warn};
+use crate::shortage::is_shortage;
 use crate::stopper::Stopper;
 use std::io::{self, ErrorKind};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The pause before the next attempt on a full disk.
@@ -12,6 +14,7 @@ const RETRY: Duration = Duration::from_millis(200);
 
 /// Syncs the journal. On a full disk, waits for space: nothing may leave this server before its
 /// writes are durable. The process avoids this state, but other programs can fill the disk too.
+/// Also waits if the file of a snapshot gets no descriptor.
 ///
 /// Returns false if the node is told to stop while it waits. The last writes are then lost, as in a
 /// crash.
@@ -21,14 +24,19 @@ const RETRY: Duration = Duration::from_millis(200);
 pub(crate) fn sync(journal: &mut Journal, stopper: &Stopper) -> Result<bool, Error> {
     let mut has_waited = false;
     loop {
-        match journal.sync() {
+        let mut result = journal.sync();
+        if result.as_ref().is_err_and(is_shortage) {
+            let shortages = Arc::clone(journal.shortages());
+            result = shortages.wait(|_| stopper.is_stopping(), || journal.sync());
+        }
+        match result {
             Ok(()) => {
                 if has_waited {
                     info!("the disk has space again, so this server goes on");
                 }
                 return Ok(true);
             }
-            Err(error) if error.kind() != ErrorKind::StorageFull => return Err(failed(&error)),
+            Err(error) if !may_pass(&error) => return Err(failed(&error)),
             Err(_) if stopper.is_stopping() => return Ok(false),
             Err(error) => {
                 if !has_waited {
@@ -43,13 +51,17 @@ pub(crate) fn sync(journal: &mut Journal, stopper: &Stopper) -> Result<bool, Err
     }
 }
 
-/// Returns the result of a part of a sync, or `None` if the disk is full.
+/// Returns the result of a part of a sync, or `None` if [`sync`] must wait for it.
 pub(crate) fn unless_full<T>(result: io::Result<T>) -> Result<Option<T>, Error> {
     match result {
         Ok(value) => Ok(Some(value)),
-        Err(error) if error.kind() == ErrorKind::StorageFull => Ok(None),
+        Err(error) if may_pass(&error) => Ok(None),
         Err(error) => Err(failed(&error)),
     }
+}
+
+fn may_pass(error: &io::Error) -> bool {
+    error.kind() == ErrorKind::StorageFull || is_shortage(error)
 }
 
 fn failed(error: &io::Error) -> Error {

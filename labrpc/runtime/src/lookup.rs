@@ -1,6 +1,8 @@
 //! Looks up host names, compares them, and chooses among their addresses.
 
+use crate::shortage::{lacks_descriptors, no_thread};
 use labrpc::Instant;
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
@@ -26,12 +28,12 @@ impl Lookup {
     /// Starts to look up a host and port, such as `db1:7001`.
     pub fn start(name: &str) -> Self {
         let (send, found) = mpsc::channel();
-        let name = name.to_string();
-        // If there is no thread, `wait` returns an error.
-        let _ = Builder::new().name("lookup".into()).spawn(move || {
-            // The result may not matter any more.
-            let _ = send.send(name.to_socket_addrs().map(Iterator::collect));
-        });
+        let (name, from_thread) = (name.to_string(), send.clone());
+        // The result may not matter any more.
+        let work = move || drop(from_thread.send(resolve(&name)));
+        if let Err(error) = Builder::new().name("lookup".into()).spawn(work) {
+            let _ = send.send(Err(no_thread(error)));
+        }
         Self(found)
     }
 
@@ -47,11 +49,17 @@ impl Lookup {
     pub fn wait(&self, limit: Duration) -> Option<io::Result<Vec<SocketAddr>>> {
         match self.0.recv_timeout(limit) {
             Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => Some(Err(io::Error::other("no thread"))),
+            Err(RecvTimeoutError::Disconnected) => Some(Err(io::Error::other("no answer"))),
             Ok(Ok(found)) if found.is_empty() => Some(Err(ErrorKind::NotFound.into())),
             Ok(result) => Some(result),
         }
     }
+}
+
+fn resolve(name: &str) -> io::Result<Vec<SocketAddr>> {
+    // A resolver that can't open its files may say that the name is unknown.
+    let explain = |error| File::open("/").err().filter(lacks_descriptors).unwrap_or(error);
+    name.to_socket_addrs().map(Iterator::collect).map_err(explain)
 }
 
 /// The lookups of one name that have no answer yet, the oldest first.

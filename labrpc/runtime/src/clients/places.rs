@@ -10,7 +10,7 @@ use labrpc::{Instant, Process};
 use std::time::Duration;
 
 /// How many open files are kept for the server itself: for its journal, and for the connections to
-/// other servers. Without them it would have to stop.
+/// other servers. Without them it could save no snapshot.
 #[cfg(unix)]
 const RESERVED_FILES: u64 = 64;
 

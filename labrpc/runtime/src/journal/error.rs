@@ -1,5 +1,6 @@
 //! The errors of a journal.
 
+use crate::shortage::{is_shortage, shortage};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::{error, fmt};
@@ -73,9 +74,10 @@ pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// Returns an error that isn't taken for a full disk.
+/// Returns an error that isn't taken for a full disk, or for a shortage.
 pub fn final_error(error: io::Error) -> io::Error {
-    if is_disk_full(&error) { io::Error::other(error.to_string()) } else { error }
+    let may_pass = is_disk_full(&error) || is_shortage(&error);
+    if may_pass { io::Error::other(error.to_string()) } else { error }
 }
 
 /// Adds the path to an error of the system.
@@ -85,6 +87,9 @@ pub trait Located<T> {
 
 impl<T> Located<T> for io::Result<T> {
     fn located(self, path: &Path) -> io::Result<T> {
-        self.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+        self.map_err(|error| {
+            let text = format!("{}: {error}", path.display());
+            if is_shortage(&error) { shortage(text) } else { io::Error::new(error.kind(), text) }
+        })
     }
 }

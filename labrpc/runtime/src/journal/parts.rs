@@ -17,22 +17,26 @@
 //! If there is no such old file, or it is too small, and the disk has no space for the rest, then
 //! [`has_room`](PartFiles::has_room) is false. A write on a full disk is repeated until there is
 //! space.
+//!
+//! A job that gets no descriptor is repeated too, and the later ones wait for it. The file of each
+//! set stays open for reading, because a part that can't be read counts as damaged.
 
 mod sizes;
 #[cfg(test)]
 mod tests;
 
 use super::error::{Located, is_disk_full};
-use super::files::{Folder, Kind};
+use super::files::{Folder, Kind, open_file};
 use super::frame::{self, HEADER_BYTES};
+use crate::shortage::{lock, no_thread, shortage};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::mem;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
@@ -79,16 +83,34 @@ struct Progress {
     frames: AtomicUsize,
     /// The set and the position of the frame for which the thread needs space on the disk.
     stuck_at: Mutex<Option<(u64, u64)>>,
+    /// The [shortage](crate::shortage) for whose end the thread waits.
+    shortage: Mutex<Option<String>>,
+    is_closed: AtomicBool,
 }
 
 impl Progress {
     fn stuck_at(&self) -> MutexGuard<'_, Option<(u64, u64)>> {
-        self.stuck_at.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.stuck_at)
+    }
+
+    /// Repeats `work` during a shortage, until the journal is closed.
+    fn outlast(&self, folder: &Folder, work: impl Fn() -> io::Result<()>) -> io::Result<()> {
+        let gives_up = |error: &io::Error| {
+            *lock(&self.shortage) = Some(error.to_string());
+            self.is_closed.load(Ordering::Relaxed)
+        };
+        let result = folder.shortages.wait(gives_up, work);
+        *lock(&self.shortage) = None;
+        result
     }
 }
 
+/// The file of a set, which is open before its first part counts as written.
+type Reader = Arc<Mutex<Option<File>>>;
+
 #[derive(Default)]
 struct PartFile {
+    reader: Reader,
     /// Where each frame ends.
     ends: Vec<u64>,
     /// The size of the file. A reused file can have old bytes behind the frames.
@@ -119,11 +141,12 @@ struct Place {
 
 enum Job {
     /// Reads a part, and sends it back.
-    Read(Place, Sender<Part>),
+    Read(Place, Reader, Sender<Part>),
     Write {
         set: u64,
         at: u64,
         frame: Vec<u8>,
+        reader: Reader,
     },
     Shrink {
         set: u64,
@@ -144,7 +167,7 @@ impl PartFiles {
         let progress = Arc::<Progress>::default();
         let (writer, shared) = (folder.clone(), Arc::clone(&progress));
         let thread = Builder::new().name("parts".into());
-        let thread = thread.spawn(move || run(&writer, &inbox, &shared))?;
+        let thread = thread.spawn(move || run(&writer, &inbox, &shared)).map_err(no_thread)?;
         let mut parts = Self {
             folder: folder.clone(),
             files: BTreeMap::new(),
@@ -216,18 +239,20 @@ impl PartFiles {
         file.bytes = file.bytes.max(at + frame.len() as u64);
         file.ends.push(at + (HEADER_BYTES + part.len()) as u64);
         self.progress.frames.fetch_add(1, Ordering::Relaxed);
-        self.send(Job::Write { set, at, frame });
+        let reader = Arc::clone(&file.reader);
+        self.send(Job::Write { set, at, frame, reader });
     }
 
     /// Reads a part. Returns `None` if it is missing or damaged.
     pub fn read(&self, set: u64, number: u32) -> Part {
         let place = self.place(set, number)?;
+        let reader = &self.files[&set].reader;
         let ready = self.next.take().filter(|(next, _)| *next == place);
         let part = ready.and_then(|(_, part)| part.try_recv().ok()).flatten();
-        let part = part.or_else(|| self.folder.read_part(place));
+        let part = part.or_else(|| self.folder.read_part(place, reader));
         if let Some(next) = self.place(set, number + 1) {
             let (answer, answered) = channel();
-            self.send(Job::Read(next, answer));
+            self.send(Job::Read(next, Arc::clone(reader), answer));
             self.next.replace(Some((next, answered)));
         }
         part
@@ -300,7 +325,7 @@ impl PartFiles {
     }
 
     /// Waits until the parts are durable that the next snapshot [needs](Self::need_all). If the
-    /// disk is full, returns that error, and can be called again.
+    /// disk is full, or in a shortage, returns that error, and can be called again.
     pub fn wait(&mut self) -> io::Result<()> {
         while let Some(needed) = &self.needed {
             match needed.recv_timeout(RETRY) {
@@ -308,7 +333,11 @@ impl PartFiles {
                 Err(RecvTimeoutError::Timeout) if self.is_stuck() => {
                     return Err(ErrorKind::StorageFull.into());
                 }
-                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Timeout) => {
+                    if let Some(text) = lock(&self.progress.shortage).clone() {
+                        return Err(shortage(text));
+                    }
+                }
                 Err(RecvTimeoutError::Disconnected) => return self.failure(),
             }
         }
@@ -340,6 +369,7 @@ impl Drop for PartFiles {
     /// Waits for the thread: it must not write when another journal has locked the folder.
     fn drop(&mut self) {
         self.jobs = channel().0;
+        self.progress.is_closed.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -348,11 +378,16 @@ impl Drop for PartFiles {
 
 fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result<()> {
     let mut later = VecDeque::new();
+    let shrink = |set, bytes| progress.outlast(folder, || folder.shrink_parts(set, bytes));
     while let Some(job) = later.pop_front().or_else(|| jobs.recv().ok()) {
         match job {
-            Job::Read(place, answer) => drop(answer.send(folder.read_part(place))),
-            Job::Write { set, at, frame } => {
-                let mut result = folder.write_part(set, at, &frame);
+            Job::Read(place, reader, answer) => drop(answer.send(folder.read_part(place, &reader))),
+            Job::Write { set, at, frame, reader } => {
+                let write = || {
+                    progress.outlast(folder, || folder.write_part(set, at, &frame))?;
+                    progress.outlast(folder, || folder.open_reader(set, &reader))
+                };
+                let mut result = write();
                 while result.as_ref().is_err_and(is_disk_full) {
                     *progress.stuck_at() = Some((set, at));
                     match jobs.recv_timeout(RETRY) {
@@ -374,21 +409,21 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
                                 break;
                             }
                         }
-                        Ok(Job::Shrink { set, bytes }) => folder.shrink_parts(set, bytes)?,
+                        Ok(Job::Shrink { set, bytes }) => shrink(set, bytes)?,
                         // The journal is closed.
                         Err(RecvTimeoutError::Disconnected) => break,
                         // Without an answer, the other side reads the part itself.
                         Ok(Job::Read(..)) | Err(RecvTimeoutError::Timeout) => {}
                         Ok(job) => later.push_back(job),
                     }
-                    result = folder.write_part(set, at, &frame);
+                    result = write();
                 }
                 *progress.stuck_at() = None;
                 // A frame that has failed stays in progress, so no snapshot names it.
                 result?;
                 progress.frames.fetch_sub(1, Ordering::Release);
             }
-            Job::Shrink { set, bytes } => folder.shrink_parts(set, bytes)?,
+            Job::Shrink { set, bytes } => shrink(set, bytes)?,
             Job::Reuse(old, new) => folder.rename(Kind::Parts, old, new)?,
             Job::Delete { set } => {
                 // Cutting frees the space in steps. A later start deletes a file that remains.
@@ -402,8 +437,18 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
 }
 
 impl Folder {
-    fn read_part(&self, Place { set, number, at, bytes }: Place) -> Part {
-        let mut file = File::open(self.file(Kind::Parts, set)).ok()?;
+    fn open_reader(&self, set: u64, reader: &Reader) -> io::Result<()> {
+        let mut reader = lock(reader);
+        if reader.is_none() {
+            let path = self.file(Kind::Parts, set);
+            *reader = Some(open_file(&path, File::options().read(true)).located(&path)?);
+        }
+        Ok(())
+    }
+
+    fn read_part(&self, Place { set, number, at, bytes }: Place, reader: &Reader) -> Part {
+        let reader = lock(reader);
+        let mut file = reader.as_ref()?;
         file.seek(SeekFrom::Start(at)).ok()?;
         let (mut header, mut part) = ([0; HEADER_BYTES], Vec::with_capacity(bytes as usize));
         file.read_exact(&mut header).ok()?;
@@ -429,5 +474,5 @@ fn read_ends(folder: &Folder, set: u64) -> io::Result<PartFile> {
         }
         ends.push(end);
     }
-    Ok(PartFile { ends, bytes, is_complete: true })
+    Ok(PartFile { reader: Arc::new(Mutex::new(Some(file))), ends, bytes, is_complete: true })
 }

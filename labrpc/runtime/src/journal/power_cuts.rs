@@ -7,6 +7,7 @@
 //! be there.
 
 use super::{Journal, Options};
+use crate::shortage::{is_shortage, shortage};
 use labrpc::{Disk, Persister, Rng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -21,10 +22,19 @@ type Image = BTreeMap<String, Vec<u8>>;
 /// Takes the place of a real sync in the unit tests.
 pub fn sync_file(_file: &File, path: &Path) -> io::Result<()> {
     crate::tests::wait_at_gate(path);
-    sync_folder(path)
+    sync_open_folder(None, path)
 }
 
-pub fn sync_folder(path: &Path) -> io::Result<()> {
+/// Fails during a shortage. The journal calls this before it opens a file or starts a thread.
+pub fn take_resource(path: &Path) -> io::Result<()> {
+    let mut recorders = recorders();
+    let Some(recorder) = recorders.iter_mut().find(|it| it.covers(path)) else { return Ok(()) };
+    let is_refused = recorder.refusals & 1 == 1;
+    recorder.refusals = recorder.refusals >> 1 | recorder.refusals & 1 << 63;
+    if is_refused { Err(shortage("nothing is left".into())) } else { Ok(()) }
+}
+
+pub fn sync_open_folder(_folder: Option<&File>, path: &Path) -> io::Result<()> {
     let mut recorders = recorders();
     recorders.iter_mut().find(|it| it.covers(path)).map_or(Ok(()), |it| it.on_sync(path))
 }
@@ -82,6 +92,9 @@ pub struct Recorder {
     images: Vec<Image>,
     /// How many more syncs succeed.
     pub syncs_left: u64,
+    /// Whether each of the next descriptors or threads is refused, from the lowest bit on. The
+    /// highest one holds for all later ones.
+    pub refusals: u64,
     /// The size of the disk in bytes. Only new files, and frames that make a file longer, need more
     /// space.
     pub capacity: usize,
@@ -206,6 +219,7 @@ impl Recorded {
             names: BTreeMap::new(),
             images: Vec::new(),
             syncs_left: u64::MAX,
+            refusals: 0,
             capacity: usize::MAX,
             hides_free_space: false,
             cuts_power: true,
@@ -316,7 +330,7 @@ fn write_something(journal: &mut Journal, durable: &[(u64, u32)], rng: &mut Rng)
     let near = |rng: &mut Rng| rng.between(log.start.saturating_sub(1)..log.end + 3);
     let bytes = |rng: &mut Rng, below| vec![rng.next_u64() as u8; rng.below(below) as usize];
     // Wait for the thread, so that the same seed gives the same run.
-    let _ = journal.parts.wait_for_all();
+    while journal.parts.wait_for_all().is_err_and(|error| is_shortage(&error)) {}
     let length = |journal: &Journal, set| {
         (0..100).take_while(|&number| journal.part(set, number).is_some()).count() as u32
     };
@@ -354,8 +368,8 @@ fn write_something(journal: &mut Journal, durable: &[(u64, u32)], rng: &mut Rng)
 }
 
 /// Writes at random. Now and then the process stops, also while it starts, and the power may fail.
-fn run(seed: u64, writes_during_syncs: bool) {
-    let mut rng = Rng::new(seed);
+fn run(seed: u64, writes_during_syncs: bool, has_shortages: bool) {
+    let (mut rng, mut refusals) = (Rng::new(seed), Rng::stream(seed, [2, 0, 0]));
     let options = Options { segment_bytes: 256 << rng.below(4) };
     let mut recorded = Recorded::new(new_folder(), options, Rng::stream(seed, [1, 0, 0]));
     let mut journal = None;
@@ -384,27 +398,30 @@ fn run(seed: u64, writes_during_syncs: bool) {
                 let meanwhile = |journal: &mut Journal| {
                     (0..writes).for_each(|_| write_something(journal, &durable, &mut rng));
                 };
-                sync_around(journal, meanwhile).map_err(Into::into)
+                let refusals = if has_shortages { refusals.next_u64() >> 56 } else { 0 };
+                recorded.with_recorder(|recorder| recorder.refusals = refusals);
+                let mut result = sync_around(journal, meanwhile);
+                while result.as_ref().is_err_and(is_shortage) {
+                    // The next batch also has the writes that came during the first attempt.
+                    written = journal.disk.clone();
+                    possible.push(written.clone());
+                    result = journal.sync();
+                }
+                result.map_err(Into::into)
             }
         };
         recorded.check_images(&possible, &context);
         match result {
             Ok(()) => {
                 possible = vec![written.clone()];
-                // Wait for the threads, so that the same seed gives the same run. Their errors
-                // don't matter.
-                let _ = journal
-                    .as_mut()
-                    .map(|it| it.writer_mut().spare.wait().and(it.parts.wait_for_all()));
-                for _ in 0..2 {
-                    recorded.with_recorder(Recorder::cut_power);
-                }
+                cut_power_at_rest(&recorded, journal.as_mut());
                 recorded.check_images(&possible, &context);
             }
             Err(error) => assert!(stops, "{context}: {error}"),
         }
         if stops {
             journal = None;
+            recorded.with_recorder(|recorder| recorder.refusals = 0);
             let power_fails = rng.chance(1, 2);
             if power_fails {
                 recorded.with_recorder(Recorder::cut_power);
@@ -421,6 +438,14 @@ fn run(seed: u64, writes_during_syncs: bool) {
     }
 }
 
+fn cut_power_at_rest(recorded: &Recorded, journal: Option<&mut Journal>) {
+    // Wait for the threads, so that the same seed gives the same run. Their errors don't matter.
+    let _ = journal.map(|it| it.writer_mut().spare.wait().and(it.parts.wait_for_all()));
+    for _ in 0..2 {
+        recorded.with_recorder(Recorder::cut_power);
+    }
+}
+
 /// Syncs, and calls `meanwhile` when the batch has begun.
 pub fn sync_around(journal: &mut Journal, meanwhile: impl FnOnce(&mut Journal)) -> io::Result<()> {
     let Some(mut batch) = journal.begin_batch()? else { return Ok(()) };
@@ -432,13 +457,20 @@ pub fn sync_around(journal: &mut Journal, meanwhile: impl FnOnce(&mut Journal)) 
 #[test]
 fn a_power_cut_leaves_the_state_before_or_after_a_batch() {
     for seed in 0..support::long::cases(40) {
-        run(seed, false);
+        run(seed, false, false);
     }
 }
 
 #[test]
 fn writes_during_a_sync_belong_to_the_next_batch() {
     for seed in (40..).take(support::long::cases(30)) {
-        run(seed, true);
+        run(seed, true, false);
+    }
+}
+
+#[test]
+fn a_shortage_only_delays_a_batch() {
+    for seed in (1000..).take(support::long::cases(30)) {
+        run(seed, seed % 2 == 0, true);
     }
 }

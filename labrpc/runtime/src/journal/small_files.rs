@@ -12,7 +12,8 @@
 //! line breaks and zeros at the end.
 
 use super::error::is_disk_full;
-use super::files::{rename, sync_file, sync_folder};
+use super::files::{open_file, rename, sync_file, sync_folder};
+use crate::shortage::mark;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
 use std::path::Path;
@@ -23,7 +24,8 @@ const SECTOR_BYTES: usize = 512;
 /// Writes a small file, or replaces it. A crash leaves the old contents or the new ones.
 pub fn replace_file(path: &Path, contents: &str) -> io::Result<()> {
     let new = path.with_extension("new");
-    let written = File::create(&new).and_then(|mut file| {
+    let created = open_file(&new, File::options().write(true).create(true).truncate(true));
+    let written = created.and_then(|mut file| {
         file.write_all(contents.as_bytes())?;
         sync_file(&file, &new)
     });
@@ -38,7 +40,7 @@ pub fn replace_file(path: &Path, contents: &str) -> io::Result<()> {
 /// Changes a file in its place. Returns false, and changes nothing, if a power cut could leave a
 /// part of the change.
 fn overwrite(path: &Path, contents: &str) -> io::Result<bool> {
-    let (mut old, mut new) = (fs::read(path)?, contents.as_bytes().to_vec());
+    let (mut old, mut new) = (fs::read(path).map_err(mark)?, contents.as_bytes().to_vec());
     let (old_length, length) = (old.len(), old.len().max(new.len()));
     old.resize(length, b'\n');
     new.resize(length, b'\n');
@@ -46,7 +48,7 @@ fn overwrite(path: &Path, contents: &str) -> io::Result<bool> {
     if sectors.filter(|(old, new)| old != new).count() > 1 {
         return Ok(false);
     }
-    let mut file = OpenOptions::new().write(true).open(path)?;
+    let mut file = open_file(path, OpenOptions::new().write(true))?;
     if length > old_length {
         file.write_all(&old)?;
     }

@@ -6,6 +6,7 @@
 use super::error::is_disk_full;
 use super::files::{Folder, Kind};
 use super::segment::Segment;
+use crate::shortage::{is_shortage, no_thread};
 use std::io;
 use std::mem;
 use std::thread::{Builder, JoinHandle};
@@ -22,6 +23,8 @@ pub struct Spare {
     old: Vec<(u64, u64)>,
     /// Whether the disk had no space for a segment of the usual size.
     pub is_disk_full: bool,
+    /// Whether the segment is missing because of a [shortage](crate::shortage).
+    pub is_delayed: bool,
 }
 
 enum State {
@@ -33,7 +36,7 @@ enum State {
 impl Spare {
     pub fn new(folder: &Folder, bytes: u64) -> Self {
         let (folder, state) = (folder.clone(), State::Missing);
-        Self { folder, bytes, state, old: Vec::new(), is_disk_full: false }
+        Self { folder, bytes, state, old: Vec::new(), is_disk_full: false, is_delayed: false }
     }
 
     /// Starts to create segment `number`, unless the spare segment is ready or in progress.
@@ -72,8 +75,27 @@ impl Spare {
             Some((old, _)) => folder.reuse_segment(old, number, bytes),
             None => folder.create_segment(number, bytes),
         };
-        self.state = State::InProgress(Builder::new().name("journal".into()).spawn(create)?);
+        let spawn = || {
+            #[cfg(test)]
+            super::power_cuts::take_resource(&self.folder.file(Kind::Segment, number))?;
+            Builder::new().name("journal".into()).spawn(create).map_err(no_thread)
+        };
+        match spawn() {
+            Ok(thread) => (self.state, self.is_delayed) = (State::InProgress(thread), false),
+            Err(error) => {
+                self.delay(&error);
+                // It can't stay among the old ones: after `enlarge`, it has the next number.
+                if let Some((old, _)) = old {
+                    self.folder.remove(Kind::Segment, old)?;
+                }
+            }
+        }
         Ok(())
+    }
+
+    fn delay(&mut self, shortage: &io::Error) {
+        self.folder.shortages.log(shortage);
+        self.is_delayed = true;
     }
 
     /// Takes a segment that no batch needs, to use it again or to delete it.
@@ -101,7 +123,7 @@ impl Spare {
         }
     }
 
-    /// Notes whether the thread has finished. Returns errors except for a full disk.
+    /// Notes whether the thread has finished. Returns errors except for a full disk or a shortage.
     pub fn poll(&mut self) -> io::Result<()> {
         if matches!(&self.state, State::InProgress(thread) if thread.is_finished()) {
             self.wait()?;
@@ -114,6 +136,12 @@ impl Spare {
         self.state = match mem::replace(&mut self.state, State::Missing) {
             State::InProgress(thread) => {
                 let result = thread.join().expect("the thread doesn't panic");
+                if let Err(error) = &result
+                    && is_shortage(error)
+                {
+                    self.delay(error);
+                    return Ok(());
+                }
                 self.is_disk_full =
                     result.as_ref().map_or_else(is_disk_full, |it| self.is_short(it));
                 match result {

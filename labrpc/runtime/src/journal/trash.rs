@@ -3,6 +3,7 @@
 //! A file system can tell the disk which blocks are free, and syncs of other files wait for that.
 //! On such a disk, freeing 700 MB at once delayed them by over 200 ms, and in steps by 5 ms.
 
+use crate::shortage::no_thread;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
@@ -43,12 +44,13 @@ struct DeletedFile {
 impl Trash {
     pub fn start() -> io::Result<Self> {
         let (files, receiver) = sync_channel::<DeletedFile>(MAX_FILES);
-        Builder::new().name("trash".into()).spawn(move || {
+        let empty = move || {
             for deleted in receiver {
                 // If this fails, closing the file frees the rest.
                 let _ = cut_in_steps(&deleted.file, 0);
             }
-        })?;
+        };
+        Builder::new().name("trash".into()).spawn(empty).map_err(no_thread)?;
         Ok(Self { files, bytes: Arc::default() })
     }
 

@@ -7,6 +7,7 @@ use super::placement::Placement;
 use super::room::MIN_ROOM;
 use super::segment::Segment;
 use super::spare::Spare;
+use crate::shortage::is_shortage;
 use labrpc::{Disk, Persister, Writes};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -132,14 +133,19 @@ impl Writer {
         let is_full = self.current.used > 0 && self.current.room() < bytes;
         if is_full {
             self.current.shrink(0)?;
-            let next = self.spare.take(self.current.number + 1, bytes)?;
-            let full = mem::replace(&mut self.current, next);
-            self.full.push_back((full.number, full.bytes));
-            on_progress();
+            match self.spare.take(self.current.number + 1, bytes) {
+                // The current segment grows, as it does for a batch that is larger than a segment.
+                Err(error) if is_shortage(&error) => self.folder.shortages.log(&error),
+                next => {
+                    let full = mem::replace(&mut self.current, next?);
+                    self.full.push_back((full.number, full.bytes));
+                    on_progress();
+                }
+            }
         }
         let is_first = self.current.used == 0;
         self.with_room(bytes, |it| it.current.append(&mut it.frame))?;
-        if is_first {
+        if is_first || self.spare.is_delayed {
             // Only now, so that after a crash at most one segment follows that of the last batch.
             // The next start deletes it. If it deleted two, a power cut could bring back only the
             // second, and the start after that would read only this one.
