@@ -39,6 +39,7 @@ mod hello;
 mod identity;
 mod new_folder;
 mod passwords;
+mod saving;
 #[cfg(test)]
 mod tests;
 
@@ -54,9 +55,12 @@ pub use new_folder::{
 use crate::error::Error;
 use crate::journal::{read_durably, replace_file};
 use crate::lookup::are_same_servers;
+use crate::shortage::Shortages;
+use crate::stopper::Stopper;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, io};
 
 /// The file in a server's folder that says to which cluster it belongs. The journal exists before
@@ -168,6 +172,8 @@ pub(crate) struct Cluster {
     pub voters: Vec<u16>,
     /// The checksum of the password for clients.
     password: Option<u32>,
+    /// `None` during the start, which fails if it gets no descriptor.
+    waiting: Option<(Arc<Shortages>, Stopper)>,
 }
 
 impl Cluster {
@@ -206,6 +212,7 @@ impl Cluster {
             old_copies,
             voters: Vec::new(),
             password: None,
+            waiting: None,
         };
         cluster.check_no_copy()?;
         cluster.advance(draw)?;
@@ -298,7 +305,7 @@ impl Cluster {
                 // servers, this server's memory is enough, or a full disk would cut it off.
                 if self.folders.get(from) != before.get(from) {
                     self.folders = before;
-                    return Err(why);
+                    return Err(why.to_string());
                 }
             }
         }
@@ -331,7 +338,7 @@ impl Cluster {
     /// # Errors
     /// If the disk can't store this. Then it holds only until this server ends, unless another one
     /// has stored it.
-    pub fn disown(&mut self, server: u16) -> Result<(), String> {
+    pub fn disown(&mut self, server: u16) -> Result<(), Error> {
         if let Some(number) = self.folders.get_mut(usize::from(server)) {
             *number = number.saturating_add(1);
         } else {
@@ -390,7 +397,7 @@ impl Cluster {
             _ => None,
         });
         if is_prepared && self.others_heard().all(|heard| heard.is_some()) {
-            return Ok(self.rejoin(complete, draw)?);
+            return self.rejoin(complete, draw);
         }
         if let Some(id) = complete.filter(|_| !is_prepared) {
             return Err(errors::lost_folder(self.folder(), id, self.servers.len()));
@@ -399,11 +406,11 @@ impl Cluster {
         if self.others_heard().any(|heard| heard.is_none()) {
             return Ok(());
         }
-        Ok(self.take_id(draw)?)
+        self.take_id(draw)
     }
 
     /// Saves the id of a new cluster, as soon as it is known. All others have been heard from.
-    fn take_id(&mut self, draw: impl FnOnce() -> u64) -> Result<(), String> {
+    fn take_id(&mut self, draw: impl FnOnce() -> u64) -> Result<(), Error> {
         // The others can have an id already if the first server drew it, and then lost its folder.
         // None of them has voted yet.
         let known = self.others_heard().flatten().find_map(Membership::id);
@@ -411,11 +418,13 @@ impl Cluster {
             (Some(id), Some(restored)) if id & !RANDOM != restored => Err(
                 "the other servers begin with another backup, or with none. Restore the same file \
                  for all of them, in new folders"
+                    .to_string()
                     .into(),
             ),
             (Some(id), None) if id & RESTORED != 0 => Err(
                 "the other servers begin with a backup, but this folder is new. Restore the same \
                  file for this server"
+                    .to_string()
                     .into(),
             ),
             (Some(id), _) => self.save(Membership::Joined(id)),
@@ -427,19 +436,20 @@ impl Cluster {
 
     /// Lets a server with a prepared folder take part in its cluster again. All others have been
     /// heard from.
-    fn rejoin(&mut self, cluster: Option<u64>, draw: impl FnOnce() -> u64) -> Result<(), String> {
+    fn rejoin(&mut self, cluster: Option<u64>, draw: impl FnOnce() -> u64) -> Result<(), Error> {
         let folder = self.folder().display();
         let Some(id) = cluster else {
             return Err(format!(
                 "{folder} was prepared to rejoin a cluster, but the cluster is new: delete the \
                  folder"
-            ));
+            )
+            .into());
         };
         if self.servers.len() < 3 || self.others_heard().flatten().any(|it| it.id() != Some(id)) {
             return Err(format!(
                 "the server of {folder} can't take part again: that needs at least two other servers, \
                  all with their folders. Begin a new cluster with a backup"
-            ));
+            ).into());
         }
         // Two folders that were prepared at the same time must not get the same number.
         let number = &mut self.folders[usize::from(self.me)];
@@ -448,21 +458,6 @@ impl Cluster {
         // If that fails, the file does no harm.
         let _ = fs::remove_file(self.file.with_file_name(REJOINING_FILE));
         Ok(())
-    }
-
-    /// Makes a change durable.
-    fn save(&mut self, membership: Membership) -> Result<(), String> {
-        replace_file(&self.file, &self.text(membership))
-            .map_err(|error| format!("can't write {}: {error}", self.file.display()))?;
-        self.membership = membership;
-        Ok(())
-    }
-
-    fn text(&self, membership: Membership) -> String {
-        let (founders, standing, folders) =
-            (self.servers.clone(), self.standing.clone(), self.folders.clone());
-        let old_copies = self.old_copies.clone();
-        Identity { me: self.me, founders, standing, membership, folders, old_copies }.text()
     }
 }
 

@@ -13,6 +13,8 @@ pub struct Error {
     text: String,
     remedy: Option<Remedy>,
     cause: Cause,
+    /// Whether the node has only given up a wait, because it was told to stop.
+    pub(crate) is_stop: bool,
 }
 
 /// The causes of an [`Error`] that a program may want to tell apart.
@@ -54,11 +56,16 @@ pub enum Remedy {
 impl Error {
     /// Creates an error whose `text` ends with the remedy.
     pub(crate) fn with_remedy(text: String, remedy: Remedy) -> Self {
-        Self { text, remedy: Some(remedy), cause: Cause::Other }
+        Self { remedy: Some(remedy), ..Self::from(text) }
     }
 
     pub(crate) fn because(self, cause: Cause) -> Self {
         Self { cause, ..self }
+    }
+
+    /// Returns the result of a node that has ended with this error.
+    pub(crate) fn unless_stop(self) -> Result<(), Self> {
+        if self.is_stop { Ok(()) } else { Err(self) }
     }
 
     /// Returns the step for which the operator needs a command of the program, if there is one.
@@ -84,6 +91,6 @@ impl std::error::Error for Error {}
 
 impl From<String> for Error {
     fn from(text: String) -> Self {
-        Self { text, remedy: None, cause: Cause::Other }
+        Self { text, remedy: None, cause: Cause::Other, is_stop: false }
     }
 }

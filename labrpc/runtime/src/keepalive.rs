@@ -9,11 +9,14 @@ mod rules;
 
 pub use rules::{KeepaliveOptions, KeepaliveReason, KeepaliveRule, Look, TimerRule};
 
+use crate::shortage::no_thread;
 use crate::stream::Stream;
 use load::Load;
+use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::thread::Builder;
 
 /// A connection with this much output gets no keepalive, because the other side reads nothing.
 const MAX_UNSENT: usize = 256 << 10;
@@ -65,16 +68,16 @@ pub(crate) struct Keepalive {
 impl Keepalive {
     /// Starts the thread, which sets `is_busy` while it sends keepalives for a long turn. Call this
     /// from the thread of the loop. The thread calls `on_life` at each look, unless the loop hangs.
-    #[expect(clippy::disallowed_methods, reason = "the thread of the loop can't do this")]
     pub fn start(
         &self,
         options: KeepaliveOptions,
         is_busy: Arc<AtomicBool>,
         on_life: impl Fn() + Send + 'static,
-    ) {
+    ) -> io::Result<()> {
         let activity = Arc::downgrade(&self.activity);
-        let load = Load::of_this_thread();
-        std::thread::spawn(move || watch(&activity, load, options, &is_busy, on_life));
+        let load = Load::of_this_thread()?;
+        let watch = move || watch(&activity, load, options, &is_busy, on_life);
+        Builder::new().name("keepalive".into()).spawn(watch).map(drop).map_err(no_thread)
     }
 
     /// Replaces the connections and what is sent there.

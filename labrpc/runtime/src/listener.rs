@@ -2,6 +2,7 @@
 
 use crate::error::{Cause, Error};
 use crate::logging::warn;
+use crate::shortage::lacks_descriptors;
 use labrpc::Instant;
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Poll, Registry, Token};
@@ -73,6 +74,8 @@ fn bind(address: SocketAddr) -> io::Result<()> {
 /// The ports on which a node accepts other servers, or clients.
 pub(crate) struct Listeners {
     sockets: Vec<TcpListener>,
+    /// The ports that have got no descriptor yet.
+    delayed: Vec<SocketAddr>,
     token: Token,
     /// What connects to these ports, for the log.
     what: &'static str,
@@ -85,30 +88,61 @@ pub(crate) struct Listeners {
 
 impl Listeners {
     pub fn new(token: Token, what: &'static str) -> Self {
-        Self { sockets: Vec::new(), token, what, retry_at: None, next_warning: Instant::ZERO }
+        Self {
+            sockets: Vec::new(),
+            delayed: Vec::new(),
+            token,
+            what,
+            retry_at: None,
+            next_warning: Instant::ZERO,
+        }
     }
 
     /// Opens a port.
     pub fn open(&mut self, poll: &Poll, address: SocketAddr) -> Result<(), Error> {
-        self.open_in(poll.registry(), address)
+        self.listen(poll.registry(), address).map_err(|error| cannot_listen(address, &error))
     }
 
-    /// Opens a port whose events go to this registry.
-    pub fn open_in(&mut self, registry: &Registry, address: SocketAddr) -> Result<(), Error> {
-        let socket = TcpListener::bind(address).and_then(|mut socket| {
-            #[cfg(unix)]
-            rustix::net::listen(&socket, BACKLOG)?;
-            registry.register(&mut socket, self.token, Interest::READABLE)?;
-            Ok(socket)
-        });
-        self.sockets.push(socket.map_err(|error| cannot_listen(address, &error))?);
+    /// Opens a port whose events go to this registry. If the process has no free descriptor, leaves
+    /// that to [`open_delayed`](Self::open_delayed).
+    pub fn open_soon(&mut self, registry: &Registry, address: SocketAddr) -> Result<(), Error> {
+        match self.listen(registry, address) {
+            Err(error) if lacks_descriptors(&error) => {
+                warn!("{}. This server tries again", cannot_listen(address, &error));
+                self.delayed.push(address);
+                self.retry_at = Some(Instant::ZERO);
+                Ok(())
+            }
+            result => result.map_err(|error| cannot_listen(address, &error)),
+        }
+    }
+
+    /// Tries again to open ports. Call this before [`accept`](Self::accept).
+    pub fn open_delayed(&mut self, registry: &Registry, now: Instant) {
+        for address in std::mem::take(&mut self.delayed) {
+            if let Err(error) = self.listen(registry, address) {
+                if !lacks_descriptors(&error) && now >= self.next_warning {
+                    warn!("{}", cannot_listen(address, &error));
+                    self.next_warning = now + WARNING_PAUSE;
+                }
+                self.delayed.push(address);
+            }
+        }
+    }
+
+    fn listen(&mut self, registry: &Registry, address: SocketAddr) -> io::Result<()> {
+        let mut socket = TcpListener::bind(address)?;
+        #[cfg(unix)]
+        rustix::net::listen(&socket, BACKLOG)?;
+        registry.register(&mut socket, self.token, Interest::READABLE)?;
+        self.sockets.push(socket);
         Ok(())
     }
 
     /// Opens those of several ports that no other program uses, and logs the others.
     pub fn open_if_free(&mut self, poll: &Poll, addresses: &[SocketAddr]) {
         for address in addresses {
-            if let Err(why) = self.open(poll, *address) {
+            if let Err(why) = self.open_soon(poll.registry(), *address) {
                 warn!("{why}");
             }
         }
@@ -126,7 +160,7 @@ impl Listeners {
 
     /// Accepts the next connection that waits, if there is one.
     pub fn accept(&mut self, now: Instant) -> Option<TcpStream> {
-        self.retry_at = None;
+        self.retry_at = if self.delayed.is_empty() { None } else { Some(now + RETRY_PAUSE) };
         for socket in &self.sockets {
             match accept(socket) {
                 Ok(socket) => return Some(socket),

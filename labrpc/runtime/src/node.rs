@@ -87,7 +87,7 @@ impl Node {
     /// taken.
     pub fn new(options: Options) -> Result<Self, Error> {
         let Options { me, servers, names, folder, journal, listen: address, .. } = &options;
-        let has_list = Identity::read(folder).is_some_and(|it| it.standing.has_list);
+        let has_list = Identity::try_read(folder)?.is_some_and(|it| it.standing.has_list);
         if usize::from(*me) >= servers.len() && !has_list {
             Identity::check(folder)?;
             return Err(format!("there is no server {}", me + 1).into());
@@ -95,8 +95,8 @@ impl Node {
         // With a fixed seed, a restarted node could use the same random ids again, and its writes
         // would be taken for repeated ones.
         let mut rng = Rng::new(random_seed().map_err(|error| format!("no random seed: {error}"))?);
-        if cluster::needs_journal(folder) && !Journal::exists(folder) {
-            return Err(cluster::errors::missing_log(folder, has_list));
+        if cluster::needs_journal(folder) {
+            cluster::errors::check_log(folder, has_list)?;
         }
         // A service manager starts a server again and again, also while its folder is being filled.
         cluster::check_ready(folder)?;
@@ -105,6 +105,7 @@ impl Node {
         let cluster = Cluster::load(folder, *me, names, || rng.next_u64())?;
         let poll = Poll::new().map_err(|error| format!("can't wait for events: {error}"))?;
         let stopper = Stopper::new(poll.registry(), WAKER).map_err(|error| error.to_string())?;
+        let cluster = cluster.outlast_shortages(&journal, &stopper);
         let mut listeners = Listeners::new(SERVERS, "server");
         listeners.open(&poll, *address)?;
         listener::check_free(options.clients)?;
@@ -182,7 +183,7 @@ impl Node {
         if !cluster.standing.contacts.is_empty() {
             peers.set_members(cluster.standing.contacts.clone());
         }
-        let busy = Busy::new(self.keepalives, &stopper, state.clock);
+        let busy = Busy::new(self.keepalives, &stopper, state.clock)?;
         let mut running = Running {
             purpose: self.purpose,
             options,
@@ -212,7 +213,7 @@ impl Node {
             side_events: self.side_events,
             busy,
         };
-        running.run()
+        running.run().or_else(Error::unless_stop)
     }
 }
 
@@ -476,7 +477,7 @@ where
         if self.purpose == Purpose::Calls {
             return Ok(());
         }
-        self.client_listeners.open(&self.poll, self.options.clients)?;
+        self.client_listeners.open_soon(self.poll.registry(), self.options.clients)?;
         self.client_listeners.open_if_free(&self.poll, &self.more_clients);
         info!("ready for clients at {}", self.options.clients);
         Ok(())

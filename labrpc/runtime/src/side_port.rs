@@ -158,12 +158,13 @@ impl<C: SideClient> SidePort<C> {
         mut answer: impl FnMut(&mut C, &[u8]),
     ) {
         while let Some(address) = self.setup.addresses.pop() {
-            if let Err(why) = self.listeners.open_in(&self.setup.registry, address) {
+            if let Err(why) = self.listeners.open_soon(&self.setup.registry, address) {
                 warn!("{why}");
             }
         }
         self.take_events();
         if self.may_accept || self.listeners.is_due(now) {
+            self.listeners.open_delayed(&self.setup.registry, now);
             for _ in 0..PER_ITERATION {
                 let socket = self.listeners.accept(now);
                 self.may_accept = socket.is_some();

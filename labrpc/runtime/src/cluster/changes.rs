@@ -53,7 +53,7 @@ impl Cluster {
     }
 
     /// Keeps programs without lists from this folder. Call this before the first list is synced.
-    pub fn mark_listed(&mut self) -> Result<(), String> {
+    pub fn mark_listed(&mut self) -> Result<(), Error> {
         if std::mem::replace(&mut self.standing.has_list, true) {
             Ok(())
         } else {

@@ -4,7 +4,7 @@
 //! with a new directory, but must be replaced.
 
 use crate::error::{Cause, Error, Remedy};
-use crate::journal::JournalError;
+use crate::journal::{Journal, JournalError};
 use std::path::Path;
 
 pub(super) fn old_folder(folder: &Path, has_list: bool) -> Error {
@@ -17,7 +17,16 @@ pub(super) fn old_folder(folder: &Path, has_list: bool) -> Error {
     otherwise_replace(&problem, folder, has_list)
 }
 
-pub(crate) fn missing_log(folder: &Path, has_list: bool) -> Error {
+/// Refuses a data directory without a journal.
+pub(crate) fn check_log(folder: &Path, has_list: bool) -> Result<(), Error> {
+    match Journal::try_exists(folder) {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(missing_log(folder, has_list)),
+        Err(error) => Err(unusable_journal(&error.into(), has_list)),
+    }
+}
+
+fn missing_log(folder: &Path, has_list: bool) -> Error {
     let problem = format!(
         "{} belongs to a cluster, but the log of this server is missing. Without it, the server \
          could undo writes that were acknowledged. If files were moved, put them back",

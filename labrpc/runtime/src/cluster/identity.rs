@@ -2,8 +2,9 @@
 
 use super::{FILE, Membership};
 use crate::encodings::LISTED;
-use crate::error::Error;
+use crate::error::{Cause, Error};
 use crate::journal::{read_untouched, replace_file};
+use crate::shortage::lacks_descriptors;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fs, io};
@@ -61,7 +62,20 @@ impl Identity {
     /// Returns `None` if the folder belongs to no cluster, or can't be read.
     /// [`Node::new`](crate::Node::new) says why.
     pub fn read(folder: &Path) -> Option<Self> {
-        Self::parse(str::from_utf8(&read_untouched(&folder.join(FILE)).ok()?).ok()?).ok()
+        Self::try_read(folder).ok()?
+    }
+
+    /// Does what [`read`](Self::read) does, but fails if the process has no free descriptor.
+    pub fn try_read(folder: &Path) -> Result<Option<Self>, Error> {
+        let file = folder.join(FILE);
+        match read_untouched(&file) {
+            Ok(bytes) => Ok(str::from_utf8(&bytes).ok().and_then(|it| Self::parse(it).ok())),
+            Err(error) if lacks_descriptors(&error) => {
+                let text = format!("can't read {}: {error}", file.display());
+                Err(Error::from(text).because(Cause::Disk))
+            }
+            Err(_) => Ok(None),
+        }
     }
 
     /// Returns an error if the folder has the file, but [`read`](Self::read) fails.

@@ -1,7 +1,8 @@
 //! Tells a thread that computes from one that is blocked.
 
+use crate::shortage::lacks_descriptors;
 use std::fs::File;
-use std::io::{Read, Seek};
+use std::io::{self, Read, Seek};
 
 /// Watches one thread from another.
 pub struct Load {
@@ -12,8 +13,12 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn of_this_thread() -> Self {
-        Self { stat: File::open("/proc/thread-self/stat").ok(), used: None }
+    /// Fails if the process has no free descriptor.
+    pub fn of_this_thread() -> io::Result<Self> {
+        match File::open("/proc/thread-self/stat") {
+            Err(error) if lacks_descriptors(&error) => Err(error),
+            stat => Ok(Self { stat: stat.ok(), used: None }),
+        }
     }
 
     /// Returns whether the thread wants the CPU now, or has used it since the last call. Returns
@@ -55,12 +60,12 @@ fn process_time() -> Option<u64> {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_blocked_thread_is_not_working_while_others_compute() {
-    assert!(Load::of_this_thread().is_working());
+    assert!(Load::of_this_thread().unwrap().is_working());
     let (send_load, load) = std::sync::mpsc::channel();
     let (_keep_blocked, end) = std::sync::mpsc::channel::<()>();
     #[expect(clippy::disallowed_methods, reason = "the test is about threads")]
     std::thread::spawn(move || {
-        send_load.send(Load::of_this_thread()).unwrap();
+        send_load.send(Load::of_this_thread().unwrap()).unwrap();
         let _ = end.recv();
     });
     let mut load = load.recv_timeout(std::time::Duration::from_secs(60)).unwrap();

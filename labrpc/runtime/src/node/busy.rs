@@ -33,12 +33,17 @@ pub(super) struct Busy {
 
 impl Busy {
     /// Begins to send keepalives for the calling thread, if there are options for them.
-    pub fn new(options: Option<KeepaliveOptions>, stopper: &Stopper, clock: Clock) -> Self {
-        let Some(options) = options else { return Self::default() };
+    pub fn new(
+        options: Option<KeepaliveOptions>,
+        stopper: &Stopper,
+        clock: Clock,
+    ) -> Result<Self, String> {
+        let Some(options) = options else { return Ok(Self::default()) };
         let keepalive = Keepalive::default();
         let (stalls, on_life) = StallWatch::new(clock);
-        keepalive.start(options, stopper.is_busy.clone(), on_life);
-        Self { keepalive: Some(keepalive), stalls: Some(stalls), ..Self::default() }
+        let started = keepalive.start(options, stopper.is_busy.clone(), on_life);
+        started.map_err(|error| format!("can't send keepalives: {error}"))?;
+        Ok(Self { keepalive: Some(keepalive), stalls: Some(stalls), ..Self::default() })
     }
 
     /// Notes that the loop is about to wait for events.

@@ -39,6 +39,7 @@ where
     /// Accepts this many connections at most, and leaves the others to the next turn.
     pub(super) fn accept_up_to(&mut self, count: usize) {
         let now = self.state.clock.now();
+        self.client_listeners.open_delayed(self.poll.registry(), now);
         for _ in 0..count {
             let Some(mut socket) = self.client_listeners.accept(now) else { return };
             let certificates = &self.options.certificates;

@@ -37,6 +37,7 @@ where
     B: FnOnce(&mut Context<'_, P::Message>) -> P,
 {
     pub(super) fn accept_servers(&mut self) {
+        self.listeners.open_delayed(self.poll.registry(), self.state.clock.now());
         while let Some(socket) = self.listeners.accept(self.state.clock.now()) {
             incoming::evict_if_full(&mut self.incoming);
             let token = tokens::from_server(self.incoming.vacant_key());
