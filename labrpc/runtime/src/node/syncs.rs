@@ -25,6 +25,7 @@ use crate::clients::Frontend;
 use crate::durable;
 use crate::error::Error;
 use crate::logging::warn;
+use crate::shortage::no_thread;
 use crate::slow_syncs::SlowSyncs;
 use crate::sync_thread::{Job, Report, SyncThread};
 use labrpc::recording::Input;
@@ -47,6 +48,8 @@ const FAST: Duration = Duration::from_millis(1);
 pub(super) struct Syncs {
     /// `None` unless the process takes steps during syncs.
     thread: Option<SyncThread>,
+    /// When to try again to start the thread.
+    next_start: Instant,
     /// When the last sync began.
     began: Instant,
     /// A bit for each of the last syncs: whether it was fast.
@@ -56,7 +59,13 @@ pub(super) struct Syncs {
 
 impl Default for Syncs {
     fn default() -> Self {
-        Self { thread: None, began: Instant::ZERO, were_fast: 0, slow: SlowSyncs::default() }
+        Self {
+            thread: None,
+            next_start: Instant::ZERO,
+            began: Instant::ZERO,
+            were_fast: 0,
+            slow: SlowSyncs::default(),
+        }
     }
 }
 
@@ -128,10 +137,18 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
         self.continue_recording();
         if self.frontend.steps_during_sync()
             && self.process.as_ref().is_some_and(P::steps_during_sync)
+            && self.state.clock.now() >= self.syncs.next_start
         {
-            let thread = SyncThread::start(self.stopper.clone());
-            self.syncs.thread = Some(thread.map_err(|why| format!("can't start a thread: {why}"))?);
-            self.state.allow_steps_during_sync();
+            match SyncThread::start(self.stopper.clone()) {
+                Ok(thread) => {
+                    self.syncs.thread = Some(thread);
+                    self.state.allow_steps_during_sync();
+                }
+                Err(error) => {
+                    self.state.journal.shortages().log(&no_thread(error));
+                    self.syncs.next_start = self.state.clock.now() + Duration::from_secs(1);
+                }
+            }
         }
         Ok(true)
     }
