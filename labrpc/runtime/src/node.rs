@@ -470,9 +470,10 @@ where
             return Ok(());
         }
         let boot = self.boot.take().expect("the process boots once");
-        self.state.begin_recording(&self.options, self.cluster.id().unwrap_or_default());
+        let cluster = self.cluster.id().unwrap_or_default();
+        self.state.begin_recording(&self.options, cluster, &self.stopper);
         self.process = Some(self.state.boot(&mut self.peers, boot));
-        self.frontend.on_phase(Phase::Booted(self.cluster.id().unwrap_or_default()));
+        self.frontend.on_phase(Phase::Booted(cluster));
         self.tell_of_removal();
         if self.purpose == Purpose::Calls {
             return Ok(());

@@ -7,6 +7,7 @@
 mod tests;
 
 use crate::logging::{info, warn};
+use crate::shortage::{lacks_descriptors, mark};
 use labrpc::recording::{Recorder, Start};
 use labrpc::{Instant, Persister};
 use std::fs::{self, File};
@@ -106,13 +107,22 @@ struct Run {
 }
 
 impl Recording {
-    /// Begins to record. If that fails, the server runs without a recording.
-    pub fn begin(folder: &Path, limit: u64, start: &Start, disk: &dyn Persister) -> Self {
-        let run = Run::begin(folder, limit, start, disk).inspect_err(|error| {
+    /// Begins to record. If that fails, the server runs without a recording. Only a
+    /// [shortage](crate::shortage) is returned.
+    pub fn begin(
+        folder: &Path,
+        limit: u64,
+        start: &Start,
+        disk: &dyn Persister,
+    ) -> io::Result<Self> {
+        Run::begin(folder, limit, start, disk).map(|run| Self(Some(run))).or_else(|error| {
             let _ = fs::remove_file(folder.join(NEXT));
+            if lacks_descriptors(&error) {
+                return Err(mark(error));
+            }
             warn!("can't record this run: {error}");
-        });
-        Self(run.ok())
+            Ok(Self(None))
+        })
     }
 
     pub fn recorder(&mut self) -> Option<&mut Recorder<impl Write>> {
@@ -208,11 +218,11 @@ impl Recording {
         disk: &dyn Persister,
     ) -> bool {
         let Some(run) = &mut self.0 else { return false };
-        if let Err(error) = run.recorder.begin_next(start, now, memory, disk) {
-            run.cancel_next(&error);
-            return false;
-        }
-        match finish_next(&run.folder, run.limit) {
+        // The list needs a descriptor, and after `begin_next` there is no way back.
+        let begun = find(&run.folder)
+            .and_then(|old| run.recorder.begin_next(start, now, memory, disk).map(|()| old));
+        let Ok(old) = begun.inspect_err(|error| run.cancel_next(error)) else { return false };
+        match finish_next(&run.folder, old, run.limit) {
             Ok((path, left)) => {
                 (run.path, run.recorder.get_mut().left) = (path, left);
                 run.next_at = Some(run.limit / FILES);
@@ -234,7 +244,7 @@ impl Run {
         }
         let file = LimitedFile::create(&folder.join(NEXT), limit / 2)?;
         let mut recorder = Recorder::new(file, start, disk)?;
-        let (path, left) = finish_next(folder, limit)?;
+        let (path, left) = finish_next(folder, find(folder)?, limit)?;
         recorder.get_mut().left = left;
         info!("records this run in {}", path.display());
         let next_at = Some(limit / FILES);
@@ -244,19 +254,21 @@ impl Run {
     fn prepare_next(&mut self) -> io::Result<()> {
         let used = delete_old(&self.folder, self.limit / 2, true)?;
         let left = self.limit.saturating_sub(used);
+        let file = LimitedFile::create(&self.folder.join(NEXT), left / 2)?;
         // Both files grow until the next one begins.
         self.recorder.get_mut().left = left / 2;
-        let file = LimitedFile::create(&self.folder.join(NEXT), left / 2)?;
         self.next_at = None;
         self.recorder.prepare_next(file)
     }
 
-    /// Goes on in the present file. Tries again when that has twice as many steps.
+    /// Goes on in the present file. Tries again when that has twice as many steps, or sooner if
+    /// only a descriptor was missing.
     fn cancel_next(&mut self, why: &io::Error) {
         info!("the recording goes on in the same file: {why}");
         self.recorder.cancel_next();
         let _ = fs::remove_file(self.folder.join(NEXT));
-        self.next_at = Some(2 * self.recorder.step_bytes());
+        let steps = self.recorder.step_bytes();
+        self.next_at = Some(steps + if lacks_descriptors(why) { self.limit / 100 } else { steps });
         if let Ok(used) = delete_old(&self.folder, self.limit, true) {
             self.recorder.get_mut().left = self.limit.saturating_sub(used);
         }
@@ -273,11 +285,11 @@ impl Drop for Run {
 
 /// Makes the next file the latest recording. Deletes old ones until a quarter of the limit is free.
 /// Returns the path, and how much the file may grow.
-fn finish_next(folder: &Path, limit: u64) -> io::Result<(PathBuf, u64)> {
+fn finish_next(folder: &Path, old: Vec<Found>, limit: u64) -> io::Result<(PathBuf, u64)> {
     let next = folder.join(NEXT);
-    let number = find(folder)?.last().map_or(1, |(number, ..)| number + 1);
+    let number = old.last().map_or(1, |(number, ..)| number + 1);
     let bytes = next.metadata()?.len();
-    let used = delete_old(folder, (limit / 4 * 3).saturating_sub(bytes), false)? + bytes;
+    let used = delete_oldest(old, (limit / 4 * 3).saturating_sub(bytes), false)? + bytes;
     let path = folder.join(format!("{PREFIX}{number}"));
     fs::rename(next, &path)?;
     Ok((path, limit.saturating_sub(used)))
@@ -286,7 +298,10 @@ fn finish_next(folder: &Path, limit: u64) -> io::Result<(PathBuf, u64)> {
 /// Deletes the oldest recordings until at most `limit` bytes are left. With `keeps_latest`, never
 /// deletes the latest. Returns the size of those that are left.
 fn delete_old(folder: &Path, limit: u64, keeps_latest: bool) -> io::Result<u64> {
-    let mut old = find(folder)?;
+    delete_oldest(find(folder)?, limit, keeps_latest)
+}
+
+fn delete_oldest(mut old: Vec<Found>, limit: u64, keeps_latest: bool) -> io::Result<u64> {
     let mut used = old.iter().map(|(.., bytes)| bytes).sum();
     if keeps_latest {
         old.pop();
@@ -308,8 +323,11 @@ pub(crate) fn delete_recordings(folder: &Path) -> io::Result<()> {
     find(folder)?.into_iter().try_for_each(|(_, path, _)| fs::remove_file(path))
 }
 
-/// Returns the number, the path and the size of each recording, the oldest first.
-fn find(folder: &Path) -> io::Result<Vec<(u64, PathBuf, u64)>> {
+/// The number, the path and the size of a recording.
+type Found = (u64, PathBuf, u64);
+
+/// Returns all recordings, the oldest first.
+fn find(folder: &Path) -> io::Result<Vec<Found>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;

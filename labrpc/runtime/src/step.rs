@@ -5,6 +5,7 @@ use crate::journal::Journal;
 use crate::options::Options;
 use crate::peers::{Peers, WaitsFor};
 use crate::recording::{Recording, RecordingOptions};
+use crate::stopper::Stopper;
 use labrpc::recording::{Input, Slice, Start};
 use labrpc::{Codec, Context, Instant, NodeId, Notes, Persister, Process, Rng, Wire};
 use std::collections::VecDeque;
@@ -159,13 +160,15 @@ impl<M: Wire> StepState<M> {
     }
 
     /// Begins to record all steps, if the user wants that. `cluster` is the id of the cluster.
-    pub fn begin_recording(&mut self, options: &Options, cluster: u64) {
+    pub fn begin_recording(&mut self, options: &Options, cluster: u64, stopper: &Stopper) {
         let Some(RecordingOptions { limit, program, setup }) = &options.recording else { return };
         let (seed, clock) = (self.rng.next_u64(), self.clock.origin());
         self.rng = Rng::new(seed);
         let (program, setup) = (program.clone(), setup.as_slice().into());
         self.start = Start { me: self.me, cluster, seed, clock, program, setup };
-        self.recording = Recording::begin(&options.folder, *limit, &self.start, &self.journal);
+        let begin = || Recording::begin(&options.folder, *limit, &self.start, &self.journal);
+        let recording = self.journal.shortages().wait(|_| stopper.is_stopping(), begin);
+        self.recording = recording.unwrap_or_default();
     }
 
     /// Goes on with the recording in another file if the present one is long, so that old files can

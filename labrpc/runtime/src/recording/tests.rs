@@ -25,17 +25,21 @@ impl Node {
         self.recording = begin(&self.folder, &self.disk);
     }
 
+    fn take_step(&mut self) {
+        self.steps += 1;
+        let now = Instant::from_nanos(self.steps);
+        if let Some(recorder) = self.recording.recorder() {
+            recorder.begin_step(now, true, &Input::Calls(Slice(&[7; 1000])));
+        }
+        self.recording.flush();
+        if self.recording.is_next_ready(&self.disk) {
+            self.recording.begin_next(&Start::default(), now, b"memory", &self.disk);
+        }
+    }
+
     fn take_steps(&mut self, count: u64) {
         for _ in 0..count {
-            self.steps += 1;
-            let now = Instant::from_nanos(self.steps);
-            if let Some(recorder) = self.recording.recorder() {
-                recorder.begin_step(now, true, &Input::Calls(Slice(&[7; 1000])));
-            }
-            self.recording.flush();
-            if self.recording.is_next_ready(&self.disk) {
-                self.recording.begin_next(&Start::default(), now, b"memory", &self.disk);
-            }
+            self.take_step();
             let files = fs::read_dir(self.folder.path()).unwrap();
             let sizes = files.map(|file| file.unwrap().metadata().unwrap().len());
             assert!(sizes.sum::<u64>() <= LIMIT);
@@ -53,7 +57,7 @@ impl Node {
 }
 
 fn begin(folder: &TempDir, disk: &Disk) -> Recording {
-    Recording::begin(folder.path(), LIMIT, &Start::default(), disk)
+    Recording::begin(folder.path(), LIMIT, &Start::default(), disk).unwrap()
 }
 
 fn disk(log: usize) -> Disk {
@@ -116,4 +120,34 @@ fn a_full_disk_gets_the_space_of_old_recordings() {
     assert_eq!(node.recorded().len(), 1);
     node.take_steps(50);
     assert_eq!(node.recorded().len(), 1);
+}
+
+#[cfg(unix)]
+#[test]
+fn a_recording_outlasts_a_lack_of_descriptors() {
+    let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+    child.args(["--exact", "recording::tests::child", "--ignored"]).env("LACK_DESCRIPTORS", "1");
+    let output = String::from_utf8(child.output().unwrap().stdout).unwrap();
+    assert!(output.contains("1 passed"), "{output}");
+}
+
+#[cfg(unix)]
+#[test]
+#[ignore = "the test above runs it, because the limit holds for a whole process"]
+fn child() {
+    use rustix::process::{Resource, Rlimit, setrlimit};
+    if std::env::var_os("LACK_DESCRIPTORS").is_some() {
+        setrlimit(Resource::Nofile, Rlimit { current: Some(64), maximum: Some(64) }).unwrap();
+        for left in 0..2 {
+            let (mut node, other) = (Node::start(disk(1000)), tempfile::tempdir().unwrap());
+            let mut files: Vec<_> = std::iter::from_fn(|| File::open("/dev/null").ok()).collect();
+            files.truncate(files.len() - left);
+            let begun = Recording::begin(other.path(), LIMIT, &Start::default(), &node.disk);
+            assert!(begun.is_err_and(|error| crate::shortage::is_shortage(&error)));
+            (0..55).for_each(|_| node.take_step());
+            drop(files);
+            node.take_steps(200);
+            assert!(node.recording.recorder().is_some(), "{left} are left");
+        }
+    }
 }
