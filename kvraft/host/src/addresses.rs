@@ -149,7 +149,9 @@ fn find_here_with(start: fn(&str) -> Pending, text: &str) -> Result<Vec<SocketAd
 }
 
 fn is_here(address: &SocketAddr) -> bool {
-    TcpListener::bind(SocketAddr::new(address.ip(), 0)).is_ok()
+    // Without a descriptor, opening the port fails too, and that error names the cause.
+    let error = TcpListener::bind(SocketAddr::new(address.ip(), 0)).err();
+    error.is_none_or(|error| runtime::internal::lacks_descriptors(&error))
 }
 
 /// Keeps the addresses that this machine has, unless it has none of them. Without IPv6, `localhost`

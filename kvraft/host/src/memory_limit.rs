@@ -6,8 +6,12 @@ use std::sync::OnceLock;
 /// Returns the machine's memory in bytes, or the limit of the container or systemd unit if that is
 /// lower. Reads them only once, and returns `None` on other systems.
 pub(super) fn get() -> Option<u64> {
-    static LIMIT: OnceLock<Option<u64>> = OnceLock::new();
-    *LIMIT.get_or_init(|| find(|path| std::fs::read_to_string(path).ok()))
+    static LIMIT: OnceLock<u64> = OnceLock::new();
+    // A failure isn't kept, because the process may only lack a descriptor.
+    LIMIT.get().copied().or_else(|| {
+        let limit = find(|path| std::fs::read_to_string(path).ok())?;
+        Some(*LIMIT.get_or_init(|| limit))
+    })
 }
 
 fn find(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {

@@ -72,7 +72,7 @@ impl Options {
     /// Takes the number and the first servers from a data directory whose membership has changed.
     /// The options must only name the same server.
     pub(crate) fn follow_data_dir(&mut self) -> Result<(), HostError> {
-        let Some(own) = Identity::read(&self.data).filter(|it| it.standing.has_list) else {
+        let Some(own) = Identity::try_read(&self.data)?.filter(|it| it.standing.has_list) else {
             return Ok(());
         };
         let address = client_name(own.address());
@@ -98,7 +98,7 @@ impl Options {
             Addresses::find(peers, me, self.listen.as_ref(), self.certificates.is_some(), explain)
         };
         let has_changed = |it: &Identity| it.me == self.me && it.standing.has_list;
-        let Some(own) = Identity::read(&self.data).filter(has_changed) else {
+        let Some(own) = Identity::try_read(&self.data)?.filter(has_changed) else {
             return Ok((find(&self.peers, self.me.into())?, self.me));
         };
         if own.standing.address.is_none() {

@@ -211,10 +211,16 @@ impl MembershipClient {
     fn describe_at_once(&self) -> Result<Description, AdminError> {
         let (mut answers, mut failures) = (Vec::new(), Vec::new());
         std::thread::scope(|scope| {
-            let ask = |server| scope.spawn(move || self.connect(server).map(|it| it.1));
-            let threads: Vec<_> = self.servers.iter().map(String::as_str).map(ask).collect();
+            let ask = |server: &str| self.connect(server).map(|it| it.1);
+            let begin =
+                |server| std::thread::Builder::new().spawn_scoped(scope, move || ask(server));
+            let threads: Vec<_> = self.servers.iter().map(String::as_str).map(begin).collect();
             for (server, thread) in self.servers.iter().cloned().zip(threads) {
-                match thread.join().expect("a thread has panicked") {
+                let answer = match thread {
+                    Ok(thread) => thread.join().expect("a thread has panicked"),
+                    Err(_) => ask(&server),
+                };
+                match answer {
                     Ok(description) => answers.push((server, description)),
                     Err(why) => failures.push((server, why)),
                 }

@@ -134,7 +134,10 @@ impl<M: Machine> Builder<M> {
     /// # Errors
     /// If an option is invalid, if a port or the folder is in use, or if the state can't be loaded.
     pub fn start(self, initial: M) -> Result<Replica<M>, ServerError> {
-        self.check().map_err(|why| ServerError::new(ServerErrorKind::InvalidOption, why))?;
+        let identity = Identity::try_read(&self.options.data);
+        let identity = identity.map_err(|error| advice::host(&error.into()))?;
+        self.check(identity)
+            .map_err(|why| ServerError::new(ServerErrorKind::InvalidOption, why))?;
         let service = service_of(initial)?;
         let password = self.options.password.clone();
         let prepared = Prepared::new::<MachineService<M>, Port<M>>(self.options, advice::WORDING);
@@ -147,12 +150,12 @@ impl<M: Machine> Builder<M> {
         Replica::start(prepared, service, settings, password, self.access)
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self, identity: Option<Identity>) -> Result<(), String> {
         let Self { id, options: Options { peers, log_limit, password, .. }, .. } = self;
         let count = peers.len();
         // A server that was added may have a higher number than there are peers.
-        let is_added = Identity::read(&self.options.data)
-            .is_some_and(|it| it.standing.has_list && usize::from(it.me) + 1 == *id);
+        let is_added =
+            identity.is_some_and(|it| it.standing.has_list && usize::from(it.me) + 1 == *id);
         if !(1..=count).contains(id) && !is_added {
             return Err(format!(
                 "the id is {id}, but must be this server's place among the {count} peers, from 1"
