@@ -29,6 +29,8 @@ mod members;
 mod replica;
 #[path = "../all/runs.rs"]
 mod runs;
+#[cfg(target_os = "linux")]
+mod shortages;
 mod simulated_upgrades;
 mod stops;
 mod tables;
