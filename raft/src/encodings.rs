@@ -41,7 +41,7 @@ pub(crate) fn split_configuration(bytes: &[u8]) -> Option<(Members, &[u8])> {
 /// Returns whether a correct leader can have made this configuration.
 fn is_valid(Members { servers, highest, .. }: &Members) -> bool {
     let is_sorted = servers.is_sorted_by(|a, b| a.id < b.id);
-    let ids_fit = highest.index() < u16::MAX.into() && servers.iter().all(|it| it.id <= *highest);
+    let ids_fit = servers.iter().all(|it| it.id <= *highest);
     let has_voter = servers.iter().any(|it| it.is_voter);
     is_sorted && ids_fit && has_voter
 }

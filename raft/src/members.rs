@@ -44,7 +44,9 @@ impl Members {
         let mut servers = Vec::new();
         for &id in ids {
             let at = servers.partition_point(|it: &Member| it.id < id);
-            servers.insert(at, Member { id, is_voter: true, note: Bytes::default() });
+            if servers.get(at).is_none_or(|it| it.id != id) {
+                servers.insert(at, Member { id, is_voter: true, note: Bytes::default() });
+            }
         }
         let highest = servers.last().map_or(NodeId::new(0), |it| it.id);
         Self { version: 0, highest, servers }
@@ -61,7 +63,8 @@ impl Members {
     }
 
     /// Returns whether a server was removed. A server with an id above the
-    /// [highest](Self::highest) wasn't: a later configuration may add it.
+    /// [highest](Self::highest) wasn't: a later configuration may add it. An id that the first
+    /// servers have skipped counts as removed, because no server can get it.
     pub fn has_removed(&self, id: NodeId) -> bool {
         id <= self.highest && self.get(id).is_none()
     }
@@ -109,7 +112,8 @@ impl Members {
 #[non_exhaustive]
 pub enum Change {
     /// Adds a learner with the id after the [highest](Members::highest). Boot it, with an empty
-    /// disk and without peers, only when this change is committed.
+    /// disk and without peers, only when this change is committed. The last id for a learner is
+    /// 65,534.
     AddLearner {
         /// At most 1,024 bytes: see [`Member::note`].
         note: Bytes,
@@ -124,7 +128,8 @@ pub enum Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ChangeError {
-    /// This Raft has no changes, or runs without `pre_vote` and `check_quorum`.
+    /// This Raft has no changes, or runs without [`pre_vote`](crate::Config::pre_vote) and
+    /// [`check_quorum`](crate::Config::check_quorum).
     Unsupported,
     /// Only the leader makes changes.
     NotLeader(NotLeader),
@@ -147,7 +152,10 @@ pub enum ChangeError {
 impl fmt::Display for ChangeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Unsupported => "this Raft can't change its servers",
+            Self::Unsupported => {
+                "this Raft can't change its servers: that needs `Config::pre_vote` and \
+                 `Config::check_quorum` on all of them"
+            }
             Self::NotLeader(_) => "this server doesn't lead",
             Self::Outdated => "the list of servers has changed meanwhile",
             Self::Uncommitted => "the last change isn't committed yet",

@@ -22,6 +22,12 @@ impl Consensus for Raft {
 
     fn boot(cx: &mut Cx<'_>, peers: &[NodeId], config: Config) -> Self {
         let is_added = peers.is_empty() && config.pre_vote && config.check_quorum;
+        assert!(
+            is_added || !peers.is_empty(),
+            "{} has no peers, but {}",
+            cx.me,
+            ChangeError::Unsupported
+        );
         assert!(is_added || peers.contains(&cx.me), "{} is not in the cluster {peers:?}", cx.me);
         assert!((1..=1024).contains(&config.max_entries), "max_entries out of range: {config:?}");
         assert!((1..=64).contains(&config.max_in_flight), "max_in_flight out of range: {config:?}");
@@ -32,7 +38,7 @@ impl Consensus for Raft {
         assert!(!config.heartbeat.is_zero(), "heartbeat is zero: {config:?}");
         assert!(!config.retry.is_zero(), "retry is zero: {config:?}");
         let (hard_state, log) = storage::load(cx.disk, &config);
-        let peers: Vec<NodeId> = peers.iter().copied().filter(|&peer| peer != cx.me).collect();
+        let peers = others(cx.me, peers);
         let times = vec![cx.now; peers.len()];
         let timers = Timers {
             election: cx.now,
@@ -340,6 +346,17 @@ impl Consensus for Raft {
         }
         Ok(())
     }
+}
+
+/// Returns each server except `me` once. A server that counted twice would distort majorities.
+fn others(me: NodeId, servers: &[NodeId]) -> Vec<NodeId> {
+    let mut others = Vec::new();
+    for server in servers {
+        if *server != me && !others.contains(server) {
+            others.push(*server);
+        }
+    }
+    others
 }
 
 impl View for Raft {
