@@ -227,10 +227,16 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     #[inline]
     fn deserialize_newtype_struct<V: Visitor<'de>>(
         self,
-        _name: &'static str,
+        name: &'static str,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        visitor.visit_newtype_struct(self)
+        if name != "labgob::Unlimited" {
+            return visitor.visit_newtype_struct(self);
+        }
+        let limit = std::mem::replace(&mut self.length_limit, usize::MAX);
+        let value = visitor.visit_newtype_struct(&mut *self);
+        self.length_limit = limit;
+        value
     }
 
     #[inline]

@@ -4,10 +4,12 @@
 //! `raft` encodes the term and the length of each entry with the functions for numbers.
 //! `replicated` measures operations that a program may have made too large to encode. `raft` and
 //! `kvraft` mark their later formats with [`NO_NUMBER`]. Servers decode each other's messages
-//! with [`decode_long`].
+//! with [`decode_long`]. A snapshot in a message of `raft` is [`Unlimited`], and can be
+//! [`Labelled`].
 
+pub use crate::bytes::Labelled;
 use crate::decoder::Decoder;
-use crate::{Error, decode_prefix, encode_into};
+use crate::{Bytes, Error, decode_prefix, encode_into};
 use bincode::config;
 use bincode::enc::write::SizeWriter;
 use serde::{Deserialize, Serialize};
@@ -19,6 +21,12 @@ pub const RELEASE: &str = "0.7.0";
 /// No encoded length, and no encoded number of more than eight bits, begins with this byte. So it
 /// can mark a later format where an earlier one begins with such a number.
 pub const NO_NUMBER: u8 = 255;
+
+/// Bytes that may be longer than [`LENGTH_LIMIT`](crate::LENGTH_LIMIT), with any function that
+/// decodes. They are copied only if the input has all of them.
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "labgob::Unlimited")]
+pub struct Unlimited(pub Bytes);
 
 /// Numbers below this are encoded as one byte.
 const ONE_BYTE: u8 = 251;

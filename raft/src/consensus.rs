@@ -192,7 +192,9 @@ pub trait Consensus: Sized + Clone {
     ///
     /// Some services keep their state elsewhere, and a snapshot only names it. Such a service can
     /// drop the message until it has fetched the state, as if the network had lost the message. It
-    /// can also replace the snapshot by an earlier one. Implementations must set
+    /// can also replace the state, or the snapshot by an earlier one that has the same
+    /// [`members`](Consensus::members). Afterwards, handle or encode the same message: a new one
+    /// with these values would lack the members. Implementations must set
     /// [`SHOWS_SNAPSHOTS`](Consensus::SHOWS_SNAPSHOTS).
     fn snapshot_in(message: &mut Self::Message) -> Option<(Term, &mut LogId, &mut Bytes)> {
         let _ = message;
@@ -291,7 +293,6 @@ pub trait Consensus: Sized + Clone {
     // ---- between `Raft` and `kvraft::rsm`: only a wrapper of `Raft` needs to forward these ---
 
     /// Replaces the configuration of the snapshot in a message, and returns the old one.
-    /// [`snapshot_in`](Consensus::snapshot_in) needs a message without a configuration.
     #[doc(hidden)]
     fn replace_list(_message: &mut Self::Message, _list: Option<&Members>) -> Option<Members> {
         None

@@ -5,11 +5,12 @@
 //! |---|---|
 //! | an entry; a snapshot on disk | [`MARK`], its length, the configuration, the usual bytes |
 //! | a snapshot in a message | [`HAS_CONFIGURATION`] in the last index; the state as on disk |
+//! | such a message after `snapshot_in` | in memory, the state's label; encoded as above |
 
 use crate::members::Members;
 use crate::types::{Index, LogId};
 use labgob::Bytes;
-use labgob::internal::{NO_NUMBER, decode_number, encode_number};
+use labgob::internal::{Labelled, NO_NUMBER, decode_number, encode_number};
 
 /// The usual bytes begin with a term, so they never begin with this one.
 const MARK: u8 = NO_NUMBER;
@@ -55,8 +56,24 @@ pub(crate) fn attach_configuration(members: &Members, last: &mut LogId, state: &
     last.index = Index::new(last.index.get() | HAS_CONFIGURATION);
 }
 
-/// Undoes [`attach_configuration`]. Changes nothing if the fields have no valid configuration.
+/// Moves an attached configuration into the label of the state. The fields then have the values
+/// that the service knows, and the service can replace them without losing the configuration.
+pub(crate) fn hide_configuration(last: &mut LogId, state: &mut Bytes) {
+    if let Some(members) = detach_configuration(last, state) {
+        let mut label = Vec::new();
+        write_configuration(&members, &mut label);
+        *state = Labelled { label, bytes: std::mem::take(state) }.into_bytes();
+    }
+}
+
+/// Undoes [`attach_configuration`] or [`hide_configuration`]. Changes nothing if the fields have no
+/// valid configuration.
 pub(crate) fn detach_configuration(last: &mut LogId, state: &mut Bytes) -> Option<Members> {
+    if let Some(Labelled { label, bytes }) = Labelled::of(state) {
+        let (members, _) = split_configuration(label)?;
+        *state = bytes.clone();
+        return Some(members);
+    }
     let index = last.index.get().checked_sub(HAS_CONFIGURATION)?;
     let (members, rest) = split_configuration(state)?;
     *state = rest.into();

@@ -158,7 +158,8 @@ pub enum AppendOutcome {
 }
 
 /// The arguments of the `InstallSnapshot` RPC (figure 13). The snapshot is sent whole, not in
-/// chunks.
+/// chunks. After a membership change, `last` and `state` also encode the cluster's configuration:
+/// read and change them only through [`snapshot_in`](crate::Consensus::snapshot_in).
 ///
 /// ```
 /// use raft::{InstallSnapshot, LogId, Message, Term};
@@ -169,7 +170,7 @@ pub enum AppendOutcome {
 ///     r#"InstallSnapshot { term: t3, last: 600@t2, state: b"x = 1, y = 2" }"#,
 /// );
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[doc(alias = "InstallSnapshotArgs")]
 pub struct InstallSnapshot {
     /// The leader's term.

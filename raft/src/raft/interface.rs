@@ -4,14 +4,16 @@ use super::{Raft, Role};
 use crate::acknowledged::Acknowledged;
 use crate::configurations::Configurations;
 use crate::consensus::{Applied, Consensus, View};
+use crate::encodings::hide_configuration;
 use crate::members::{Change, ChangeError, Members};
-use crate::message::{AppendEntriesReply, AppendOutcome, Message};
+use crate::message::{AppendEntriesReply, AppendOutcome, InstallSnapshot, Message};
 use crate::node::{Cx, NEVER, Node, Timers};
 use crate::rejoin::Rejoining;
 use crate::snapshot::{put_configuration, take_configuration};
 use crate::storage::{self, Forgotten};
 use crate::types::{Config, Index, LogId, NotLeader, ReadId, Status, Term};
 use labgob::Bytes;
+use labgob::internal::Labelled;
 use labrpc::{Instant, NodeId, Persister};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -172,12 +174,11 @@ impl Consensus for Raft {
     }
 
     fn snapshot_in(message: &mut Message) -> Option<(Term, &mut LogId, &mut Bytes)> {
-        match message {
-            Message::InstallSnapshot(request) => {
-                Some((request.term, &mut request.last, &mut request.state))
-            }
-            _ => None,
-        }
+        let Message::InstallSnapshot(InstallSnapshot { term, last, state }) = message else {
+            return None;
+        };
+        hide_configuration(last, state);
+        Some((*term, last, Labelled::bytes_mut(state)))
     }
 
     fn may_have_entries(message: &Message) -> bool {
