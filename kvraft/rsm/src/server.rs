@@ -175,7 +175,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
     pub fn boot(cx: &mut Cx<'_, S, R>, servers: &[NodeId], service: S, mut config: Config) -> Self {
         config.part_bytes = config.part_bytes.filter(|_| R::SHOWS_SNAPSHOTS);
         let mut outbox = Vec::new();
-        let raft = R::boot(&mut cx.nested(&mut outbox), servers, config.raft.clone());
+        let mut raft = R::boot(&mut cx.nested(&mut outbox), servers, config.raft.clone());
+        // It must act as in a replay. The runtime tells removed servers, so Raft needn't.
+        raft.resume(&[]).expect("there is nothing to decode");
         let mut server = Self {
             raft,
             trial: config.part_bytes.map(|_| TrialLoad::new(&service)).unwrap_or_default(),

@@ -62,7 +62,10 @@ impl Consensus for Clockless {
         let election_timeout = ELECTION_TIMEOUT / 2..ELECTION_TIMEOUT;
         let config = Config { pre_vote: true, check_quorum: true, election_timeout, ..config };
         let peers = if founders.contains(&cx.me) { founders } else { &[] };
-        Self { raft: Raft::boot(cx, peers, config), now: cx.now }
+        let mut raft = Raft::boot(cx, peers, config);
+        // As under `rsm`, removed servers aren't told, and go on voting.
+        raft.resume(&[]).expect("there is nothing to decode");
+        Self { raft, now: cx.now }
     }
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
