@@ -254,6 +254,9 @@ pub trait Consensus: Sized + Clone {
     /// *For real servers.* Returns the cluster's configuration as of the entry `at`, or as of the
     /// snapshot if that is later. Elections and commits use the configuration as of the last entry.
     /// Returns `None` before the first [change](Consensus::change), and by default.
+    ///
+    /// The log of a removed server lacks its removal. Once it has learned of that, the
+    /// configuration as of its last entry is one without it.
     fn members(&self, at: Index) -> Option<&Members> {
         let _ = at;
         None
@@ -284,8 +287,8 @@ pub trait Consensus: Sized + Clone {
     }
 
     /// *For real servers.* Begins an election now, without a pre-vote, if this server is a follower
-    /// that votes. A leader asks for that to transfer its leadership (the dissertation, section
-    /// 3.10). Does nothing by default.
+    /// that votes. This is the last step of `Raft::transfer_leadership`, for a service that has its
+    /// own protocol for transfers. Does nothing by default.
     fn stand(&mut self, cx: &mut Context<'_, Self::Message>) {
         let _ = cx;
     }
@@ -331,6 +334,9 @@ pub trait Consensus: Sized + Clone {
 
     /// Completes a server that was decoded from a recording, with the bytes that
     /// [`rest_of_memory`](Consensus::rest_of_memory) returned.
+    ///
+    /// Recordings have no notices to removed servers, so the server neither sends nor asks for any
+    /// from now on. A server that may be recorded must call this after `boot`, without bytes.
     #[doc(hidden)]
     fn resume(&mut self, _rest_of_memory: &[u8]) -> Result<(), labgob::Error> {
         Ok(())

@@ -3,7 +3,7 @@
 //!
 //! | what has a configuration | encoding |
 //! |---|---|
-//! | an entry; a snapshot on disk | [`MARK`], its length, the configuration, the usual bytes |
+//! | an entry; a snapshot or a state on disk | [`MARK`], its length, the configuration, the usual bytes |
 //! | a snapshot in a message | [`HAS_CONFIGURATION`] in the last index; the state as on disk |
 //! | such a message after `snapshot_in` | in memory, the state's label; encoded as above |
 

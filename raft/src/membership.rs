@@ -55,7 +55,7 @@ impl Node {
 
     /// Returns whether this server votes.
     pub fn is_voter(&self) -> bool {
-        match self.configurations.latest() {
+        match self.removed_by.as_ref().or(self.configurations.latest()) {
             Some(members) => members.is_voter(self.me),
             None => !self.configurations.is_added,
         }
@@ -181,7 +181,7 @@ impl Node {
     }
 
     /// Returns the latest configuration, or the initial servers before the first change.
-    fn current_configuration(&self) -> Members {
+    pub fn current_configuration(&self) -> Members {
         if let Some(latest) = self.configurations.latest() {
             return latest.clone();
         }

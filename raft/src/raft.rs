@@ -7,7 +7,11 @@
 
 mod interface;
 mod internal;
+mod operations;
 
+pub use operations::TransferError;
+
+use crate::consensus::Consensus;
 use crate::election::{Candidate, PreCandidate};
 use crate::message::Message;
 use crate::node::{Cx, Node};
@@ -23,7 +27,7 @@ use serde::{Deserialize, Serialize};
 /// Stands for a server that this one doesn't know yet. Its requests need no slot.
 const NO_SLOT: usize = usize::MAX;
 
-/// A Raft server: the reference implementation of [`Consensus`](crate::Consensus).
+/// A Raft server: the reference implementation of [`Consensus`].
 ///
 /// ```
 /// use labrpc::{ManualDriver, NodeId};
@@ -94,6 +98,7 @@ impl Raft {
         if matches!(self.role, Role::Candidate(_)) {
             cx.note("election timed out", format_args!("no majority in {}", node.term()));
         }
+        node.ask_about_removal(cx);
         if !node.may_vote() {
             return node.reset_election_timer(cx);
         }
@@ -151,6 +156,9 @@ impl Raft {
         // After a membership change, a snapshot comes with the cluster's configuration. Without
         // it, the message is the one of figure 13.
         let configuration = take_configuration(&mut message);
+        if self.handle_removal(cx, from, &message, configuration.as_ref()) {
+            return Ok(());
+        }
         let slot = match self.node.validate(from, &message)? {
             Some(slot) => slot,
             // Before a restart, this server may have asked one that is in none of its
@@ -185,6 +193,9 @@ impl Raft {
                     if candidate.has_won(&self.node) {
                         self.become_leader(cx);
                     }
+                } else if is_current && reply.granted && self.node.leader == Some(from) {
+                    // The leader transfers its leadership: see `replication/transfer.rs`.
+                    self.stand(cx);
                 }
             }
             Message::AppendEntries(request) => {

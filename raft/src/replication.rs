@@ -37,6 +37,7 @@
 mod changes;
 mod progress;
 mod rounds;
+mod transfer;
 
 use crate::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Entries, Message};
 use crate::node::{Cx, Node, Timers};
@@ -47,6 +48,7 @@ use crate::validation::InvalidMessage;
 use changes::last_for;
 use progress::{Append, Progress, ProgressState, total_bytes};
 use serde::{Deserialize, Serialize};
+use transfer::Transfer;
 
 /// How much memory a leader keeps for the next proposal.
 const KEPT_BYTES: usize = 64 << 10;
@@ -60,13 +62,16 @@ pub(crate) struct Leader {
     /// A buffer for the entry that is proposed. It is empty between steps.
     #[serde(skip)]
     record: Vec<u8>,
+    #[serde(skip)]
+    transfer: Option<Transfer>,
 }
 
 impl Leader {
     /// "Upon election: send initial empty `AppendEntries` RPCs (heartbeat) to each server" (figure
     /// 2). What the leader knew about its followers in an earlier term may no longer be true.
     pub fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
-        let mut leader = Self { followers: Vec::new(), reads: Reads::new(0), record: Vec::new() };
+        let reads = Reads::new(0);
+        let mut leader = Self { followers: Vec::new(), reads, record: Vec::new(), transfer: None };
         node.timers.replied.fill(cx.now);
         node.timers.lags.clear();
         leader.update_followers(node, cx);
@@ -192,6 +197,7 @@ impl Leader {
     /// Sends new commands, a round for new reads, and the heartbeats that are due. Resends messages
     /// that got no reply.
     pub fn on_wakeup(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
+        self.maybe_give_up_transfer(node, cx);
         self.send_batch(node, cx);
         self.maybe_resend_round(node, cx);
         for slot in 0..self.followers.len() {
@@ -279,6 +285,7 @@ impl Leader {
             self.reads.maybe_confirm(node);
             self.maybe_start_round(node, cx);
         }
+        self.maybe_hand_over(node, cx, slot);
         Ok(())
     }
 

@@ -6,7 +6,7 @@
 //! | record *i* | entry *i*: its term, then the command | [`encode_entry`] |
 //! | snapshot | the last entry that it covers, then the service's state | [`save_snapshot`] |
 //!
-//! A record and a snapshot can begin with a configuration of the cluster: see `encodings`.
+//! Each of the three can begin with a configuration of the cluster: see `encodings`.
 //!
 //! # The order of writes
 //!
@@ -66,7 +66,21 @@ pub(crate) fn save_hard_state(disk: &mut dyn Persister, state: HardState) {
     disk.save_state(&bytes);
 }
 
+/// Puts the configuration that has removed this server before its state. A removed server never
+/// saves its state again.
+pub(crate) fn save_removal(disk: &mut dyn Persister, members: &Members) {
+    let mut bytes = Vec::new();
+    write_configuration(members, &mut bytes);
+    bytes.extend_from_slice(disk.state());
+    disk.save_state(&bytes);
+}
+
+pub(crate) fn read_removal(disk: &dyn Persister) -> Option<Members> {
+    split_configuration(disk.state()).map(|(members, _)| members)
+}
+
 fn read_hard_state(bytes: &[u8]) -> Result<HardState, labgob::Error> {
+    let bytes = split_configuration(bytes).map_or(bytes, |(_, rest)| rest);
     if bytes.is_empty() {
         return Ok(HardState::default());
     }

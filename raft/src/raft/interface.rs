@@ -70,6 +70,8 @@ impl Consensus for Raft {
             refused: 0,
             acknowledged: Acknowledged::default(),
             configurations: Configurations::default(),
+            uses_notices: true,
+            removed_by: storage::read_removal(cx.disk),
             timers,
         };
         node.load_configurations(cx.disk, is_added);
@@ -77,11 +79,12 @@ impl Consensus for Raft {
         if node.term() == Term::default() {
             node.timers.election = node.timers.election + node.config.first_election_delay;
         }
-        let role = if node.hard_state.forgotten == Forgotten::Everything {
-            Role::Rejoining(Rejoining::new(&node, cx))
-        } else {
-            Role::Follower
-        };
+        let role =
+            if node.hard_state.forgotten == Forgotten::Everything && node.removed_by.is_none() {
+                Role::Rejoining(Rejoining::new(&node, cx))
+            } else {
+                Role::Follower
+            };
         let raft = Self { node, role };
         raft.check();
         let last = raft.node.log.last();
@@ -145,6 +148,7 @@ impl Consensus for Raft {
     }
 
     fn propose(&mut self, cx: &mut Cx<'_>, command: &[u8]) -> Result<LogId, NotLeader> {
+        self.check_no_transfer()?;
         let Role::Leader(leader) = &mut self.role else {
             return Err(self.not_leader());
         };
@@ -178,6 +182,10 @@ impl Consensus for Raft {
             return None;
         };
         hide_configuration(last, state);
+        // The notice of a removal has a configuration, but no snapshot.
+        if *last == LogId::BEFORE_FIRST && Labelled::of(state).is_some() {
+            return None;
+        }
         Some((*term, last, Labelled::bytes_mut(state)))
     }
 
@@ -273,6 +281,9 @@ impl Consensus for Raft {
     }
 
     fn members(&self, at: Index) -> Option<&Members> {
+        if self.is_removed() && at >= self.node.log.last().index {
+            return self.node.removed_by.as_ref();
+        }
         self.node.configurations.at(at.max(self.node.log.last_included().index))
     }
 
@@ -286,6 +297,7 @@ impl Consensus for Raft {
         if !self.node.may_change() {
             return Err(ChangeError::Unsupported);
         }
+        self.check_no_transfer().map_err(ChangeError::NotLeader)?;
         let Role::Leader(leader) = &mut self.role else {
             return Err(ChangeError::NotLeader(self.not_leader()));
         };
@@ -342,6 +354,7 @@ impl Consensus for Raft {
     }
 
     fn resume(&mut self, rest_of_memory: &[u8]) -> Result<(), labgob::Error> {
+        self.node.uses_notices = false;
         if !rest_of_memory.is_empty() {
             (self.node.configurations, self.node.timers.lags) = labgob::decode(rest_of_memory)?;
         }

@@ -2,6 +2,8 @@
 //!
 //! The monitors keep their own lists: the command of each change names the voters after it.
 
+mod own_loop;
+
 use labrpc::{Disk, ManualDriver, NodeId, Notes, Rng, Wire};
 use raft::{
     Applied, Change, ChangeError, Config, Consensus, Index, LogId, Members, Message, Raft, ReadId,
@@ -29,12 +31,20 @@ struct Cluster {
     rng: Rng,
 }
 
+/// The ids of the first servers: dense, sparse and unsorted, and with the highest that there is.
+const IDS: [[u16; 5]; 4] =
+    [[0, 1, 2, 3, 4], [1, 2, 3, 4, 5], [30, 10, 60_000, 20, 251], [7, 65_534, 65_535, 0, 300]];
+
 fn id(index: usize) -> NodeId {
     NodeId::new(index as u16)
 }
 
 impl Cluster {
-    fn new(founders: usize, seed: u64) -> Self {
+    fn new(founders: u16, seed: u64) -> Self {
+        Self::with_ids(&(0..founders).collect::<Vec<_>>(), seed)
+    }
+
+    fn with_ids(founders: &[u16], seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         let (batching, max_entries) = (rng.chance(1, 2), 1 << rng.below(5));
         let config = Config {
@@ -48,22 +58,30 @@ impl Cluster {
         let (servers, in_flight, leaders, committed) = Default::default();
         let mut cluster = Self {
             config,
-            founders: (0..founders).map(id).collect(),
+            founders: founders.iter().copied().map(NodeId::new).collect(),
             servers,
             in_flight,
             leaders,
             committed,
             rng,
         };
-        (0..founders).for_each(|_| cluster.add_server());
+        for founder in founders {
+            cluster.add_server(NodeId::new(*founder));
+        }
         cluster
     }
 
-    fn add_server(&mut self) {
-        self.servers.push(self.boot(ManualDriver {
-            notes: Notes::off(),
-            ..ManualDriver::new(id(self.servers.len()))
-        }));
+    /// Boots a server, unless it runs already.
+    fn add_server(&mut self, me: NodeId) {
+        if self.servers.iter().all(|it| it.driver.me != me) {
+            let driver = ManualDriver { notes: Notes::off(), ..ManualDriver::new(me) };
+            self.servers.push(self.boot(driver));
+        }
+    }
+
+    /// Returns a server's position in `servers`, or their number if it hasn't booted.
+    fn at(&self, server: NodeId) -> usize {
+        self.servers.iter().take_while(|it| it.driver.me != server).count()
     }
 
     fn boot(&self, mut driver: ManualDriver<Message>) -> Server {
@@ -100,7 +118,7 @@ impl Cluster {
     }
 
     fn has(&self, server: NodeId, entry: LogId) -> bool {
-        let Server { raft, driver, .. } = &self.servers[server.index()];
+        let Server { raft, driver, .. } = &self.servers[self.at(server)];
         entry.index <= raft.last_included().index
             || raft.entry(&driver.disk, entry.index).is_some_and(|it| it.0 == entry.term)
     }
@@ -108,8 +126,8 @@ impl Cluster {
     fn after_step(&mut self, at: usize) {
         let (Server { raft, driver, applied, reads }, known) =
             (&mut self.servers[at], self.committed.len());
-        let status = raft.status();
-        self.in_flight.extend(driver.sent.drain(..).map(|(to, message)| (id(at), to, message)));
+        let (me, status) = (driver.me, raft.status());
+        self.in_flight.extend(driver.sent.drain(..).map(|(to, message)| (me, to, message)));
         assert_eq!(status.refused, 0, "refusal");
         while let Some(entry) = raft.next_applied(&driver.disk) {
             let (Applied::Command { id, command } | Applied::Snapshot { last: id, state: command }) =
@@ -123,28 +141,34 @@ impl Cluster {
         while let Some((read, result)) = raft.next_read() {
             assert!(result.ok().is_none_or(|it| it.get() as usize >= reads[&read]), "stale read");
         }
-        let used = raft.members(status.last.index).cloned();
+        let (used, is_removed) = (raft.members(status.last.index).cloned(), raft.is_removed());
         let list = self.list_of(at);
-        assert_eq!(
-            used.as_ref(),
-            Some(&list).filter(|it| it.version > 0),
-            "the latest list counts"
-        );
+        if is_removed {
+            assert!(self.committed_list(self.committed.len()).has_removed(me), "a true notice");
+            assert!(used.is_some_and(|it| it.has_removed(me)) && !status.is_leader);
+        } else {
+            let latest = Some(&list).filter(|it| it.version > 0);
+            assert_eq!(used.as_ref(), latest, "the latest list counts");
+        }
         if let Some(&(entry, ..)) = self.committed[known..].last() {
-            assert!(list.is_majority(&|it| self.has(it, entry)), "committed on a majority");
-            while self.servers.len() <= self.committed_list(self.committed.len()).highest.index() {
-                self.add_server();
+            // A follower is the first to apply an entry only if the leader has crashed in the step
+            // that committed it. That step may have appended a removal, which is lost. The entry is
+            // then on a majority of that list, which is enough to deny every majority of this one.
+            let is_safe = if status.is_leader {
+                list.is_majority(&|it| self.has(it, entry))
+            } else {
+                !list.is_majority(&|it| !self.has(it, entry))
+            };
+            assert!(is_safe, "committed on a majority");
+            for index in known..self.committed.len() {
+                self.add_server(self.committed_list(index + 1).highest);
             }
         }
         if status.is_leader {
-            assert!(list.is_voter(id(at)), "only voters lead");
-            assert_eq!(
-                *self.leaders.entry(status.term).or_insert(id(at)),
-                id(at),
-                "election safety"
-            );
+            assert!(list.is_voter(me), "only voters lead");
+            assert_eq!(*self.leaders.entry(status.term).or_insert(me), me, "election safety");
             let last = self.committed.iter().rfind(|it| it.2 < status.term);
-            assert!(last.is_none_or(|it| self.has(id(at), it.0)), "leader completeness");
+            assert!(last.is_none_or(|it| self.has(me, it.0)), "leader completeness");
         }
     }
 
@@ -154,10 +178,27 @@ impl Cluster {
         raft.change(&mut driver.cx(), list.version, change, &labgob::encode(&list.after(change)?))
     }
 
-    fn deliver(&mut self, (from, to, message): (NodeId, NodeId, Message)) {
-        if let Some(Server { raft, driver, .. }) = self.servers.get_mut(to.index()) {
+    fn deliver(&mut self, (from, to, mut message): (NodeId, NodeId, Message)) {
+        // A service may look at a snapshot before it is encoded, and after it is decoded.
+        if matches!(message, Message::InstallSnapshot(_)) {
+            self.maybe_replace_state(&mut message);
+            message = Message::decode(&message.encode()).unwrap();
+            self.maybe_replace_state(&mut message);
+        }
+        let at = self.at(to);
+        if let Some(Server { raft, driver, .. }) = self.servers.get_mut(at) {
             raft.on_message(&mut driver.cx(), from, message);
-            self.after_step(to.index());
+            self.after_step(at);
+        }
+    }
+
+    fn maybe_replace_state(&mut self, message: &mut Message) {
+        if self.rng.chance(1, 2)
+            && let Some((_, last, state)) = Raft::snapshot_in(message)
+        {
+            assert_eq!(self.committed[last.index.get() as usize - 1].0, *last, "shown snapshot");
+            assert!(matches!(&state[..], b"" | b"fetched"), "shown state: {state:?}");
+            *state = b"fetched".into();
         }
     }
 
@@ -177,20 +218,20 @@ impl Cluster {
                 self.after_step(at);
             }
             while let Some(message) = self.in_flight.pop_front() {
-                if up.contains(&message.0.index()) && up.contains(&message.1.index()) {
+                if up.contains(&self.at(message.0)) && up.contains(&self.at(message.1)) {
                     self.deliver(message);
                 }
             }
         }
     }
 
-    fn random_step(&mut self, is_cut: impl Fn(NodeId, NodeId) -> bool) {
+    fn random_step(&mut self, is_cut: impl Fn(usize, usize) -> bool) {
         if !self.in_flight.is_empty() && self.rng.chance(4, 5) {
             let at =
                 if self.rng.chance(1, 5) { self.rng.below(self.in_flight.len() as u64) } else { 0 };
             let message = self.in_flight.remove(at as usize).unwrap();
             self.in_flight.extend(self.rng.chance(1, 20).then(|| message.clone()));
-            return if is_cut(message.0, message.1) {
+            return if is_cut(self.at(message.0), self.at(message.1)) {
             } else {
                 self.deliver(message);
             };
@@ -209,7 +250,7 @@ impl Cluster {
                 let change = match self.rng.below(12) as usize {
                     _ if !member.is_voter && self.rng.chance(9, 10) => Change::Promote(member.id),
                     0 | 1 => Change::Remove(member.id),
-                    size if size > 2 * list.servers.len() && list.highest.index() < 11 => {
+                    size if size > 2 * list.servers.len() && self.servers.len() < 12 => {
                         Change::AddLearner { note: "".into() }
                     }
                     _ => return,
@@ -219,6 +260,10 @@ impl Cluster {
             50..58 => {
                 _ = reads
                     .insert(raft.read(&mut driver.cx()).unwrap().unwrap(), self.committed.len());
+            }
+            58..60 => {
+                let to = self.rng.pick(&list.servers).unwrap();
+                assert_eq!(raft.transfer_leadership(&mut driver.cx(), to.id).is_ok(), to.is_voter);
             }
             80..84 => raft.stand(&mut driver.cx()),
             84..86 => return self.restart(at, None),
@@ -245,10 +290,9 @@ impl Cluster {
         let mut up: Vec<usize> = (0..self.servers.len()).collect();
         self.rng.shuffle(&mut up);
         for down in up.clone() {
-            if lists
-                .iter()
-                .all(|list| list.is_majority(&|it| it.index() != down && up.contains(&it.index())))
-            {
+            if lists.iter().all(|list| {
+                list.is_majority(&|it| self.at(it) != down && up.contains(&self.at(it)))
+            }) {
                 up.retain(|it| *it != down);
             }
         }
@@ -270,14 +314,16 @@ fn random_changes_keep_all_properties() {
         .map_or(0, |it| it.parse().unwrap())
         .max(support::long::cases(1_000));
     let run = |seed| {
-        let mut cluster = Cluster::new(1 + seed as usize % 5, seed);
+        let ids = IDS[seed as usize / 5 % IDS.len()];
+        let mut cluster = Cluster::with_ids(&ids[..=seed as usize % 5], seed);
         for _ in 0..10 + seed % 41 {
             let side = if cluster.rng.chance(1, 2) { cluster.rng.next_u64() } else { 0 };
             for _ in 0..cluster.rng.below(200) {
-                cluster.random_step(|a, b| (side >> a.index() ^ side >> b.index()) & 1 == 1);
+                cluster.random_step(|a, b| (side >> a ^ side >> b) & 1 == 1);
             }
         }
         cluster.check_progress();
+        cluster.check_removals_and_transfer();
         cluster.committed_list(cluster.committed.len()).version
     };
     let changes: u64 = (0..seeds)
