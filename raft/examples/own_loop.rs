@@ -4,7 +4,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the loop reads the clock and draws the seed")]
 
-use labrpc::{Context, Instant, NodeId, Notes, Rng};
+use raft::labrpc::{Context, Instant, NodeId, Notes, Rng};
 use raft::{Applied, Config, Consensus, Message, Raft};
 use runtime::{Journal, JournalOptions};
 use std::hash::{BuildHasher, RandomState};

@@ -6,6 +6,8 @@ mod driver;
 mod first_leader;
 mod hostile;
 mod large_entries;
+mod manual;
+mod persisters;
 mod scripts;
 mod simulated;
 mod slow_disks;
