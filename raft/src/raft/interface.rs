@@ -79,12 +79,12 @@ impl Consensus for Raft {
         if node.term() == Term::default() {
             node.timers.election = node.timers.election + node.config.first_election_delay;
         }
-        let role =
-            if node.hard_state.forgotten == Forgotten::Everything && node.removed_by.is_none() {
-                Role::Rejoining(Rejoining::new(&node, cx))
-            } else {
-                Role::Follower
-            };
+        let has_lost_disk = node.hard_state.forgotten == Forgotten::Everything;
+        let role = if has_lost_disk && node.removed_by.is_none() {
+            Role::Rejoining(Rejoining::new(&node, cx))
+        } else {
+            Role::Follower
+        };
         let raft = Self { node, role };
         raft.check();
         let last = raft.node.log.last();
