@@ -148,12 +148,27 @@ impl Caller {
         for pool in self.pools.values_mut() {
             pool.review(&mut self.calls, &self.servers, &self.topology, sockets, now);
         }
+        let old_count = self.pools.len();
         for target in self.calls.targets() {
             self.pools.entry(target).or_insert_with(|| Pool::new(target, now)).busy_at = now;
         }
+        let count = self.pools.len();
         self.pools.retain(|_, it| !it.connections.is_empty() || now < it.busy_at + IDLE_INTERVAL);
+        if count != old_count || count != self.pools.len() {
+            self.follow_calls(sockets);
+        }
         self.send(sockets, now);
         self.ask_for_reports(sockets, now);
+    }
+
+    /// Keeps the servers of the groups that have pools. A group that has left must have calls, too.
+    fn follow_calls(&mut self, sockets: &mut dyn Sockets) {
+        let is_wanted = |group| !self.topology.has_left(group) || self.calls.has_any(group);
+        let groups = self.pools.keys().filter_map(|target| match *target {
+            Target::Group(group) if is_wanted(group) => Some(group),
+            _ => None,
+        });
+        self.servers.follow_calls(&self.topology, groups, sockets);
     }
 
     fn timeout_error(&self, timeout: Duration, target: Target, now: Instant) -> Error {
@@ -183,8 +198,9 @@ impl Caller {
             if self.servers.take_routes(&mut self.topology) {
                 self.calls.follow_routes(&self.topology);
             }
-            let in_use = |group| self.calls.targets().any(|it| it == Target::Group(group));
+            let in_use = |group| self.calls.has_any(group);
             self.servers.follow_members(&self.topology, in_use, sockets, now);
+            self.follow_calls(sockets);
         }
         for (target, link) in touched {
             if let Err(error) = self.take_replies(target, link, now) {
@@ -239,7 +255,7 @@ impl Caller {
         let pool = self.pools.get_mut(&target).expect("it has the connection");
         let connection = pool.connections.get_mut(&link).expect("it is open");
         pool.last_failure = Some(format!("{}: {text}", connection.address));
-        let Some(server) = self.servers.find(&connection.address) else { return };
+        let Some(server) = self.servers.find(target, &connection.address) else { return };
         // A load balancer may choose a better server for the next connection.
         if server.may_be_balancer() && connection.is_idle() && now >= pool.rotated_at + TICK {
             pool.rotated_at = now;
@@ -269,7 +285,7 @@ impl Caller {
                 None => {}
             }
         }
-        if let Some(server) = self.servers.find(&connection.address) {
+        if let Some(server) = self.servers.find(target, &connection.address) {
             server.pause(error.kind(), now);
             // If it has stopped, its reports will tell when it is back.
             if server.is_usable(now) {
@@ -311,8 +327,9 @@ impl Caller {
         for (target, pool) in &self.pools {
             if now < pool.busy_at + IDLE_INTERVAL {
                 let best = pool.best(&self.servers, now);
-                for (interval, server) in intervals.iter_mut().zip(&self.servers.all) {
-                    *interval = self.interval(server, *target, best, now).min(*interval);
+                for place in self.servers.places(*target) {
+                    let interval = self.interval(&self.servers.all[place], *target, best, now);
+                    intervals[place] = interval.min(intervals[place]);
                 }
             }
         }

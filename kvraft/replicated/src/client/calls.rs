@@ -8,7 +8,7 @@ use super::connection::{Connection, Sent};
 use super::error::{Error, ErrorKind};
 use super::protocol::Effect;
 use super::queue::{Queue, Rank};
-use super::route::Target;
+use super::route::{GroupId, Target};
 use super::topology::Topology;
 use kvraft_host::inbox::MAX_BYTES;
 use kvraft_resp::Value;
@@ -147,6 +147,11 @@ impl Calls {
     /// Iterates over the targets that have calls.
     pub fn targets(&self) -> impl Iterator<Item = Target> {
         self.queues.iter().filter(|(_, queue)| queue.weight > 0).map(|(target, _)| *target)
+    }
+
+    /// Returns whether a group is one of the [targets](Self::targets).
+    pub fn has_any(&self, group: GroupId) -> bool {
+        self.queues.get(&Target::Group(group)).is_some_and(|it| it.weight > 0)
     }
 
     /// Returns how many calls wait for a connection.

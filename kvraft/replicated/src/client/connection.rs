@@ -4,7 +4,7 @@
 use super::call::{Call, silence_limit};
 use super::error::{Error, ErrorKind};
 use super::protocol::{Attempt, Service, Settings, Verdict};
-use super::report::{Peer, ServerReport};
+use super::report::{MAX_INFO, Peer, ServerReport};
 use super::route::Run;
 use kvraft_host::Sockets;
 use kvraft_resp::{Decoder, ErrorReply, Invalid, Value, Writer, WriterExt};
@@ -16,7 +16,7 @@ use std::time::Duration;
 /// The first byte of a TLS alert.
 const TLS_ALERT: u8 = 0x15;
 
-/// The memory for the reply to a call, and for any other reply, in bytes.
+/// The memory for the reply to a call, and for any other reply except that to `INFO`, in bytes.
 const MAX_REPLY: usize = 2 << 30;
 const MAX_REPORT: usize = 1 << 20;
 
@@ -223,7 +223,11 @@ impl Connection {
 
     fn next_value(&mut self) -> Result<Option<Value>, Error> {
         let has_calls = !self.sent.is_empty();
-        let limit = if has_calls { MAX_REPLY } else { MAX_REPORT };
+        let limit = match self.stage {
+            _ if has_calls => MAX_REPLY,
+            Stage::Info => MAX_INFO,
+            _ => MAX_REPORT,
+        };
         self.decoder.next_reply(limit).map_err(|why| match why {
             Invalid::Start(TLS_ALERT) => {
                 Error::new(ErrorKind::Denied, "it uses TLS: give the client `certificates`")

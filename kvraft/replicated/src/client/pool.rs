@@ -93,7 +93,8 @@ impl Pool {
                 continue;
             }
             let address = &connection.address;
-            let has_lost_server = has_better(connection) && !servers.is_usable(address, now);
+            let has_lost_server =
+                has_better(connection) && !servers.is_usable(self.target, address, now);
             if !has_lost_server && !connection.is_silent(now) {
                 continue;
             }
@@ -103,7 +104,7 @@ impl Pool {
                     calls.queue(copy.tag, topology);
                 }
             }
-            if servers.is_usable(address, now) {
+            if servers.is_usable(self.target, address, now) {
                 self.failed_at.insert(address.clone(), now);
                 self.last_failure = Some(format!("{address}: it doesn't answer"));
             }

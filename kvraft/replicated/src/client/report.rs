@@ -5,6 +5,14 @@ use kvraft_host::host_and_port;
 use kvraft_resp::Value;
 use kvraft_rsm::{MIN_SESSIONS, SessionId};
 use labrpc::Instant;
+use raft::Members;
+
+/// The memory for a reply to `INFO`, in bytes. It lists the servers of the plan, which the groups
+/// send each other in one command of at most this size.
+pub const MAX_INFO: usize = 16 << 20;
+
+/// Further lines of `INFO` are ignored. A server sends far fewer.
+const MAX_FIELDS: usize = 1_024;
 
 /// A server gets no calls while it has more entries to apply, as after a restart. They could drop
 /// sessions that are younger than its count of writes, and a new write would seem to be forgotten.
@@ -82,7 +90,7 @@ impl StoreReport {
 
     /// Returns whether its plan has a group at one of these addresses. The name of the group isn't
     /// enough, because a restored copy has it too.
-    pub fn names(&self, group: GroupId, addresses: &[String]) -> bool {
+    fn names(&self, group: GroupId, addresses: &[String]) -> bool {
         self.servers.iter().any(|(of, address)| *of == group && addresses.contains(address))
     }
 }
@@ -90,7 +98,9 @@ impl StoreReport {
 impl ServerReport {
     /// Returns `None` if the replies aren't those of a server of this workspace.
     pub fn parse(info: &Value, session: &Value, asked_at: Instant) -> Option<Self> {
-        let fields = Fields(info.as_str()?.lines().filter_map(|it| it.split_once(':')).collect());
+        let lines = info.as_str()?.lines().filter_map(|it| it.split_once(':'));
+        let fields = Fields(lines.take(MAX_FIELDS).collect());
+        let members = fields.addresses("members").take(Members::MAX_SERVERS);
         let count = |name| fields.number(name).unwrap_or(0);
         let session = session.as_str().and_then(|it| it.parse::<SessionId>().ok());
         let leader = fields.number("leader_id")?;
@@ -114,7 +124,7 @@ impl ServerReport {
         Some(Self {
             asked_at,
             peer,
-            members: fields.addresses("members").map(|it| it.1.into()).collect(),
+            members: members.map(|it| it.1.into()).collect(),
             store: StoreReport::parse(&fields),
             routes_version: count("routes_version"),
             term: fields.number("term")?,

@@ -97,6 +97,16 @@ impl Server {
         if let State::Reported { report, .. } = &self.state { Some(report) } else { None }
     }
 
+    /// Drops the servers of all groups from its report, once the topology has them. Otherwise the
+    /// memory would grow with the square of their number.
+    pub fn forget_plan(&mut self) {
+        if let State::Reported { report, .. } = &mut self.state
+            && let Some(store) = &mut report.store
+        {
+            store.servers = Vec::new();
+        }
+    }
+
     /// Returns whether the address isn't the server's own, so that it may lead to others too.
     pub fn may_be_balancer(&self) -> bool {
         self.report().is_some_and(|it| !it.members.contains(&self.address))

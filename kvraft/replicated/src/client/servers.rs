@@ -1,4 +1,7 @@
 //! Keeps the list of servers, and chooses the one that gets the calls for a group.
+//!
+//! The [`Topology`] knows all servers of a store. This list has only those that the client stays
+//! connected to, so that a large store costs an idle client no more connections than a small one.
 
 use super::connection::Connection;
 use super::error::{Error, ErrorKind};
@@ -8,37 +11,53 @@ use super::server::{REPORT_LIFETIME, Server};
 use super::topology::Topology;
 use kvraft_host::Sockets;
 use labrpc::Instant;
-use std::collections::BTreeMap;
+use raft::Members;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Reports add no servers beyond this number.
-const MAX_SERVERS: usize = 128;
+/// How many servers are watched without calls, apart from the user's addresses. The old and the new
+/// members of the largest cluster fit.
+const MAX_WATCHED: usize = 2 * Members::MAX_SERVERS;
 
 pub struct Servers {
-    /// The user's addresses come first. They are never dropped.
+    /// The user's addresses come first. They are never dropped. The servers beyond the
+    /// [watched](Self::watched) ones stay only while their groups have calls.
     pub all: Vec<Server>,
     given: usize,
+    /// The places of those further servers in `all`.
+    further: BTreeMap<GroupId, Vec<usize>>,
     started_at: Instant,
 }
 
 impl Servers {
     pub fn new(addresses: &[String], now: Instant) -> Self {
-        let mut servers = Self { all: Vec::new(), given: 0, started_at: now };
-        for address in addresses {
-            servers.add(address);
-        }
-        servers.given = servers.all.len();
-        servers
+        let mut seen = BTreeSet::new();
+        let all: Vec<_> =
+            addresses.iter().filter(|it| seen.insert(*it)).map(|it| Server::new(it)).collect();
+        Self { given: all.len(), all, further: BTreeMap::new(), started_at: now }
     }
 
-    fn add(&mut self, address: &str) -> Option<&mut Server> {
-        if self.all.len() < MAX_SERVERS && self.find(address).is_none() {
-            self.all.push(Server::new(address));
-        }
-        self.find(address)
+    /// Returns how many servers at the start of the list stay without calls.
+    fn watched(&self) -> usize {
+        self.all.len().min(self.given + MAX_WATCHED)
     }
 
-    pub fn find(&mut self, address: &str) -> Option<&mut Server> {
-        self.all.iter_mut().find(|it| it.address == address)
+    /// Iterates over the places of the servers that can get a target's calls. Their number doesn't
+    /// grow with the store.
+    pub fn places(&self, target: Target) -> impl Iterator<Item = usize> {
+        let own = match target {
+            Target::Any => None,
+            Target::Group(group) => self.further.get(&group),
+        };
+        (0..self.watched()).chain(own.into_iter().flatten().copied())
+    }
+
+    fn candidates(&self, target: Target) -> impl Iterator<Item = &Server> {
+        self.places(target).map(|place| &self.all[place])
+    }
+
+    pub fn find(&mut self, target: Target, address: &str) -> Option<&mut Server> {
+        let place = self.places(target).find(|place| self.all[*place].address == address)?;
+        Some(&mut self.all[place])
     }
 
     pub fn connection(&mut self, link: usize) -> Option<&mut Connection> {
@@ -84,6 +103,7 @@ impl Servers {
                 Ok(()) => {
                     server.group = topology.group_of(report.peer.cluster);
                     server.was_own = true;
+                    server.forget_plan();
                 }
                 Err(_) if may_become_own => {}
                 Err(error) => server.fail(error, sockets, now),
@@ -140,6 +160,7 @@ impl Servers {
 
     /// Adds new members. Drops old ones only on a leader's word, since followers can be behind. A
     /// group that has left stays while it is `in_use`: only it can answer the writes pinned to it.
+    /// [`follow_calls`](Self::follow_calls) must come next.
     pub fn follow_members(
         &mut self,
         topology: &Topology,
@@ -163,18 +184,61 @@ impl Servers {
                 old.close(sockets);
             }
         }
-        for (address, group) in members {
-            if let Some(server) = self.add(&address).filter(|it| it.report().is_none()) {
+        for server in &mut self.all {
+            if let Some(group) = members.remove(&server.address)
+                && server.report().is_none()
+            {
                 server.group = group;
             }
         }
-        for server in &mut self.all {
-            server.has_left = server.group.is_some_and(|it| topology.has_left(it));
+        let room = self.given + MAX_WATCHED - self.watched();
+        for (address, group) in members.into_iter().take(room) {
+            self.add(&address, group);
         }
     }
 
-    pub fn is_usable(&self, address: &str, now: Instant) -> bool {
-        self.all.iter().any(|it| it.address == address && it.is_usable(now))
+    fn add(&mut self, address: &str, group: Option<GroupId>) {
+        let mut server = Server::new(address);
+        server.group = group;
+        self.all.push(server);
+    }
+
+    /// Adds the missing servers of the groups that have calls, and drops those of other groups
+    /// unless they are watched.
+    pub fn follow_calls(
+        &mut self,
+        topology: &Topology,
+        groups: impl Iterator<Item = GroupId>,
+        sockets: &mut dyn Sockets,
+    ) {
+        let mut needed = BTreeMap::new();
+        for group in groups {
+            needed.extend(topology.addresses_of(group).iter().map(|address| (address, group)));
+        }
+        let watched = self.watched();
+        for mut unused in self.all.extract_if(watched.., |it| !needed.contains_key(&it.address)) {
+            unused.close(sockets);
+        }
+        for server in &self.all {
+            needed.remove(&server.address);
+        }
+        for (address, group) in needed {
+            self.add(address, Some(group));
+        }
+        self.further.clear();
+        let watched = self.watched();
+        for (place, server) in self.all.iter_mut().enumerate() {
+            server.has_left = server.group.is_some_and(|it| topology.has_left(it));
+            if let Some(group) = server.group
+                && place >= watched
+            {
+                self.further.entry(group).or_default().push(place);
+            }
+        }
+    }
+
+    pub fn is_usable(&self, target: Target, address: &str, now: Instant) -> bool {
+        self.candidates(target).any(|it| it.address == address && it.is_usable(now))
     }
 
     pub fn is_any_usable(&self, now: Instant) -> bool {
@@ -189,9 +253,9 @@ impl Servers {
         failed_at: &BTreeMap<String, Instant>,
         now: Instant,
     ) -> Option<&Server> {
-        let own = || self.all.iter().filter(move |it| it.belongs_to(target));
+        let own = || self.candidates(target).filter(move |it| it.belongs_to(target));
         let takes_pins = |server: &Server| server.report().is_some_and(|it| it.peer.takes_pins);
-        let best = self.all.iter().filter(|it| it.is_usable(now)).min_by_key(|it| {
+        let best = self.candidates(target).filter(|it| it.is_usable(now)).min_by_key(|it| {
             // A detour through a newer server is better than a write without a pin.
             let loses_pin = target != Target::Any && !takes_pins(it);
             let detours = (!it.belongs_to(target), it.has_left, !it.leads(target));
@@ -237,9 +301,10 @@ impl Servers {
 
     /// Describes the servers of a group, or all if none of them is known.
     pub fn describe(&self, target: Target, now: Instant) -> String {
-        let is_known = self.all.iter().any(|it| it.belongs_to(target));
-        let servers =
-            self.all.iter().filter(|it| !is_known || it.belongs_to(target) || it.may_be_balancer());
+        let is_known = self.candidates(target).any(|it| it.belongs_to(target));
+        let servers = self
+            .candidates(target)
+            .filter(|it| !is_known || it.belongs_to(target) || it.may_be_balancer());
         servers.map(|it| it.describe(now)).collect::<Vec<_>>().join("; ")
     }
 }

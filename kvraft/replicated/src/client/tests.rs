@@ -1,5 +1,6 @@
 //! The core of a clerk, with scripted servers.
 
+mod large_stores;
 mod network;
 mod resuming;
 mod routing;

@@ -3,13 +3,14 @@
 
 use super::error::{Error, ErrorKind};
 use super::protocol::{Needs, Request, Service, Settings};
-use super::report::{ServerReport, StoreReport};
+use super::report::{MAX_INFO, ServerReport, StoreReport};
 use super::route::{GroupId, Pin, Route, Run, Target};
-use kvraft_sharding::slots::{BySlot, Slot, slot_of_database};
+use kvraft_sharding::slots::{BySlot, SLOTS, Slot, slot_of_database};
+use raft::Members;
 use std::collections::BTreeMap;
 
-/// Reports add no groups beyond this number, which includes those that have left.
-const MAX_GROUPS: usize = 4_096;
+/// Reports add no groups beyond this number: one for each slot, and as many that have left.
+const MAX_GROUPS: usize = 2 * SLOTS as usize;
 
 pub struct Topology {
     service: Service,
@@ -18,6 +19,8 @@ pub struct Topology {
     /// The id of its store, if that has groups.
     store: Option<u64>,
     groups: BTreeMap<GroupId, Group>,
+    /// The group of each cluster that has reported.
+    clusters: BTreeMap<u64, GroupId>,
     plan_version: u64,
     is_split: bool,
     routes: BySlot<Option<Route>>,
@@ -42,6 +45,7 @@ impl Topology {
             cluster: settings.cluster,
             store: settings.store,
             groups: BTreeMap::new(),
+            clusters: BTreeMap::new(),
             plan_version: 0,
             is_split: false,
             routes: BySlot::default(),
@@ -67,8 +71,9 @@ impl Topology {
         }
         self.writes = self.writes.max(report.writes);
         if let Some(store) = &report.store {
-            if let Some(group) = self.add_group(store.group) {
-                group.cluster.get_or_insert(cluster);
+            if let Some(group) = self.add_group(store.group).filter(|it| it.cluster.is_none()) {
+                group.cluster = Some(cluster);
+                self.clusters.entry(cluster).or_insert(store.group);
             }
             self.follow_plan(store);
         }
@@ -84,7 +89,9 @@ impl Topology {
             Some(Group { cluster: Some(_), .. }) => false,
             Some(group) => group.addresses.iter().any(|it| report.members.contains(it)),
             // It has joined since the last report, or has left before the first.
-            None => self.groups.iter().any(|(id, it)| store.names(*id, &it.addresses)),
+            None => {
+                store.servers.iter().any(|(id, address)| self.addresses_of(*id).contains(address))
+            }
         }
     }
 
@@ -111,7 +118,17 @@ impl Topology {
                 group.is_in_plan = true;
                 group.addresses.clear();
             }
-            group.addresses.push(address.clone());
+            if group.addresses.len() < Members::MAX_SERVERS {
+                group.addresses.push(address.clone());
+            }
+        }
+        // One report limits the addresses in the plan, but those of former groups add up.
+        let mut bytes = 0;
+        for group in self.groups.values_mut().filter(|it| !it.is_in_plan) {
+            bytes += group.addresses.iter().map(String::len).sum::<usize>();
+            if bytes > MAX_INFO {
+                group.addresses = Vec::new();
+            }
         }
     }
 
@@ -130,11 +147,15 @@ impl Topology {
     }
 
     pub fn group_of(&self, cluster: u64) -> Option<GroupId> {
-        self.groups.iter().find(|(_, it)| it.cluster == Some(cluster)).map(|(id, _)| *id)
+        self.clusters.get(&cluster).copied()
     }
 
     pub fn has_left(&self, group: GroupId) -> bool {
         self.plan_version > 0 && self.groups.get(&group).is_none_or(|it| !it.is_in_plan)
+    }
+
+    pub fn addresses_of(&self, group: GroupId) -> &[String] {
+        self.groups.get(&group).map_or(&[], |it| &it.addresses)
     }
 
     /// Iterates over the servers of all groups, also of those that have left.

@@ -73,6 +73,8 @@ pub struct Network {
     pub has_balancer: bool,
     /// The server of each link.
     links: Vec<Option<usize>>,
+    /// How many links the client has opened, and not closed.
+    pub open_links: usize,
     /// When each reply arrives, and at which link.
     replies: Vec<(Duration, usize, String)>,
     pub now: Duration,
@@ -86,6 +88,7 @@ impl Sockets for Network {
             None => Some(self.links.iter().flatten().count() % self.servers.len()),
         };
         self.links.push(server);
+        self.open_links += 1;
         self.send(self.links.len() - 1, &greeting);
         self.links.len() - 1
     }
@@ -109,7 +112,9 @@ impl Sockets for Network {
         }
     }
 
-    fn close(&mut self, _: usize) {}
+    fn close(&mut self, _: usize) {
+        self.open_links -= 1;
+    }
 
     fn unsent(&self, _: usize) -> usize {
         0
