@@ -1,5 +1,6 @@
 //! A non-blocking connection with a buffer for output, encrypted or not.
 
+use crate::lookup::OTHER_MACHINE;
 use crate::tls::{Connection, check_server, explain};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
@@ -34,6 +35,40 @@ const MAX_AHEAD: usize = 4096;
 
 /// The first byte of a TLS connection. No command of a Redis client begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
+
+/// Why a connection fails until one side gets other certificates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TlsMismatch {
+    /// The other side is on another machine, and this side has no certificates.
+    NeedsCertificates,
+    /// The other side doesn't use TLS.
+    NoTls,
+    /// This side doesn't know the authority that has signed the other side's certificate.
+    UnknownAuthority,
+}
+
+impl TlsMismatch {
+    /// Returns the mismatch for which [`Links::read`](crate::Links::read) has ended a link. That
+    /// function reports a text, which is the mismatch's own, however it is worded.
+    pub fn of_link(why: &str) -> Option<Self> {
+        let all = [Self::NeedsCertificates, Self::NoTls, Self::UnknownAuthority];
+        all.into_iter().find(|it| it.text() == why)
+    }
+
+    /// Explains the mismatch to the people who run the servers.
+    pub(crate) fn text(self) -> &'static str {
+        match self {
+            Self::NeedsCertificates => OTHER_MACHINE,
+            Self::NoTls => "the other side doesn't use TLS: all servers need certificates, or none",
+            Self::UnknownAuthority => {
+                "the certificate is signed by another authority: the servers of a cluster need \
+                 certificates that were made together, or an authority.crt with all their \
+                 authorities, and each group needs the authorities of all groups in its \
+                 authority.crt"
+            }
+        }
+    }
+}
 
 /// A connection that never blocks. Output that the socket doesn't take yet is kept.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
@@ -369,7 +404,13 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
-    use super::{KEPT, Queue};
+    use super::{KEPT, Queue, TlsMismatch};
+
+    #[test]
+    fn an_address_of_another_machine_is_a_mismatch() {
+        let error = crate::lookup::reachable(vec![([192, 0, 2, 1], 1).into()], false).unwrap_err();
+        assert_eq!(TlsMismatch::of_link(&error.to_string()), Some(TlsMismatch::NeedsCertificates));
+    }
 
     #[test]
     fn a_queue_keeps_the_order_and_frees_its_memory() {

@@ -11,6 +11,7 @@
 pub(crate) use rustls::Connection;
 
 use crate::logging::{info, warn};
+use crate::stream::TlsMismatch;
 use rustls::client::{Resumption, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::UnixTime;
@@ -336,13 +337,9 @@ pub(crate) fn check_server(connection: &Connection, server: Option<u16>) -> Resu
 pub(crate) fn explain(error: &Error) -> String {
     use CertificateError as Invalid;
     match error {
-        Error::InvalidMessage(_) => {
-            "the other side doesn't use TLS: all servers need certificates, or none".into()
-        }
+        Error::InvalidMessage(_) => TlsMismatch::NoTls.text().into(),
         Error::InvalidCertificate(Invalid::UnknownIssuer | Invalid::BadSignature) => {
-            "the certificate is signed by another authority: the servers of a cluster need certificates \
-             that were made together, or an authority.crt with all their authorities, and each group needs the authorities of all groups in its authority.crt"
-                .into()
+            TlsMismatch::UnknownAuthority.text().into()
         }
         Error::InvalidCertificate(
             Invalid::NotValidForName | Invalid::NotValidForNameContext { .. },

@@ -9,6 +9,7 @@ use super::route::Run;
 use kvraft_host::Sockets;
 use kvraft_resp::{Decoder, ErrorReply, Invalid, Value, Writer, WriterExt};
 use labrpc::Instant;
+use runtime::internal::TlsMismatch;
 use std::collections::VecDeque;
 use std::mem;
 use std::time::Duration;
@@ -296,16 +297,17 @@ fn explain_login(error: &str, service: Service) -> Error {
     }
 }
 
-/// The sockets give their errors as texts, whose advice is for servers.
+/// Explains why a socket has ended. The runtime's own advice is for servers.
 fn explain_end(why: &str) -> Error {
-    let advice = if why.starts_with("it is on another machine") {
-        "it is on another machine: give the client `certificates`"
-    } else if why.starts_with("the other side doesn't use TLS") {
-        "it doesn't use TLS: connect without `certificates`"
-    } else if why.starts_with("the certificate is signed by another") {
-        "its certificate is signed by another CA: use the authority.crt of its cluster"
-    } else {
-        return Error::new(ErrorKind::Unavailable, why);
+    let advice = match TlsMismatch::of_link(why) {
+        Some(TlsMismatch::NeedsCertificates) => {
+            "it is on another machine: give the client `certificates`"
+        }
+        Some(TlsMismatch::NoTls) => "it doesn't use TLS: connect without `certificates`",
+        Some(TlsMismatch::UnknownAuthority) => {
+            "its certificate is signed by another CA: use the authority.crt of its cluster"
+        }
+        None => return Error::new(ErrorKind::Unavailable, why),
     };
     Error::new(ErrorKind::Denied, advice)
 }
