@@ -226,7 +226,7 @@ impl<T: Transport> Admin<T> {
         servers: &[String],
         to: Option<Name>,
         op: GroupOp,
-    ) -> Result<Response, String> {
+    ) -> Result<Response, Error> {
         let mut why = NO_ADDRESSES.to_string();
         // A server refuses a session that is more than `MAX_LEAD` ahead of its count of writes. The
         // count of a restored cluster is that far ahead, so the next attempt stays within the lead.
@@ -247,7 +247,7 @@ impl<T: Transport> Admin<T> {
             why = match Outcome::of(reply.answer) {
                 Some(Outcome::Done(response)) => return Ok(response),
                 Some(Outcome::Refused(Refusal::Because(why))) => {
-                    return Err(format!("{server}: {why}"));
+                    return Err(format!("{server}: {why}").into());
                 }
                 Some(Outcome::Refused(_) | Outcome::Full(_)) => {
                     format!("{server}: it isn't ready. Try again")
@@ -258,29 +258,30 @@ impl<T: Transport> Admin<T> {
                 ),
             };
         }
-        Err(why)
+        Err(Error::unavailable(why))
     }
 
     /// Lets a group store a plan, unless it has a later one. That needs its majority.
-    async fn tell(&mut self, group: &Group, plan: &Plan) -> Result<(), String> {
+    async fn tell(&mut self, group: &Group, plan: &Plan) -> Result<(), Error> {
         let adopt = GroupOp::Adopt(plan.clone());
         self.submit(&group.servers, Some((plan.store, group.id)), adopt).await.map(drop)
     }
 
     /// Lets the first group make the next plan, and tells the others.
-    async fn change(&mut self, previous: &Plan, mut plan: Plan) -> Result<Plan, String> {
+    async fn change(&mut self, previous: &Plan, mut plan: Plan) -> Result<Plan, Error> {
         plan.speed = self.speed.unwrap_or(plan.speed);
         if plan == *previous {
             return Ok(plan);
         }
         plan.version = plan.version.max(previous.version + 1);
-        let first = plan.living().next().ok_or("no group would be left")?;
-        let failed = |why| {
-            format!(
+        let first = plan.living().next().ok_or_else(|| "no group would be left".to_string())?;
+        let failed = |why: Error| {
+            let message = format!(
                 "group {} keeps the plan, and hasn't confirmed the change: {why}. The command can \
                  be repeated",
                 first.number
-            )
+            );
+            Error::new(why.kind().clone(), message)
         };
         // The group changes the plan only if it has the previous version, so that of two operators
         // at the same time only one succeeds. A group that has just become the first may lack it.
@@ -297,12 +298,12 @@ impl<T: Transport> Admin<T> {
     /// Makes the next plan, if the groups have room for it.
     async fn change_if_it_fits(&mut self, now: &Overview, plan: Plan) -> Result<Plan, Error> {
         self.check_free_space(now, &plan).await?;
-        Ok(self.change(&now.plan, plan).await?)
+        self.change(&now.plan, plan).await
     }
 
     /// Returns the overview of a store that must have groups.
     async fn expect_groups(&mut self, servers: &[String]) -> Result<Overview, Error> {
-        let overview = self.overview(servers).await?;
+        let overview = self.overview(servers).await.map_err(Error::unavailable)?;
         overview.ok_or_else(|| Error::new(ErrorKind::NoGroups, "this cluster has no groups"))
     }
 
@@ -315,7 +316,7 @@ impl<T: Transport> Admin<T> {
         }
         let plan = without(&now.plan, &leaving, Standing::Leaves)?;
         let plan = self.fit(&now, plan).await?;
-        Ok(self.change(&now.plan, plan).await?)
+        self.change(&now.plan, plan).await
     }
 
     /// Moves some slots to a group, with the [databases](kvraft_store::slots::slot_of_database) in them.

@@ -2,10 +2,9 @@
 
 use std::fmt;
 
-/// Why an [`Admin`](super::Admin) hasn't changed the plan, or can't tell whether it has.
+/// Why the plan of a store wasn't changed, or isn't known to be changed or fulfilled.
 ///
-/// Programs match on its [kind](Self::kind). Its text is for people, may change in any version, and
-/// names the functions of `Admin` that help.
+/// Programs match on its [kind](Self::kind). Its text is for people, and may change in any version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Error {
@@ -36,13 +35,39 @@ pub enum ErrorKind {
         /// The groups that should be given up.
         lost: Vec<u32>,
     },
+    /// An address, a slot, a database, a group or an option is invalid, or the addresses belong to
+    /// different stores. Added in version 0.8.0.
+    Invalid,
+    /// A server or a majority hasn't answered in time. The plan may have changed, and the call can
+    /// be repeated. Added in version 0.8.0.
+    Unavailable,
+    /// The password or the certificates don't fit a server. Added in version 0.8.0.
+    Denied,
+    /// The first join would split database 0, whose clients need it whole. Nothing has changed.
+    /// Added in version 0.8.0.
+    NeedsLayout,
+    /// A join would take something else from clients. Nothing has changed. Added in version 0.8.0.
+    BreaksClients,
+    /// A wait has ended before all slots were served in their places. The moves go on. Added in
+    /// version 0.8.0.
+    StillMoving,
+    /// A later plan undoes the change that was awaited. Added in version 0.8.0.
+    Undone,
+    /// A group was given up with its keys, so the change that was awaited lacks them. Added in
+    /// version 0.8.0.
+    GroupLost,
     /// Any other reason. Later versions may give some of these a kind of their own.
     Other,
 }
 
 impl Error {
-    pub(super) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+    #[doc(hidden)]
+    pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
+    }
+
+    pub(super) fn unavailable(message: String) -> Self {
+        Self::new(ErrorKind::Unavailable, message)
     }
 
     /// Returns what has gone wrong.
@@ -57,7 +82,8 @@ impl Error {
     }
 
     /// Returns the text for a user of the program `kvraft`.
-    pub(super) fn for_command_line(self) -> String {
+    #[doc(hidden)]
+    pub fn for_command_line(self) -> String {
         let Self { kind, message } = self;
         match kind {
             ErrorKind::NoGroups => format!("{message}: 'kvraft join' adds a second one"),
@@ -72,7 +98,12 @@ impl Error {
                 let all: Vec<_> = lost.iter().chain([&group]).map(u32::to_string).collect();
                 format!("{message}, as in 'kvraft leave {} --lost'", all.join(","))
             }
-            ErrorKind::NoRoom | ErrorKind::Other => message,
+            ErrorKind::NeedsLayout => format!(
+                "{message}. --whole keeps database 0 in one group, with all of this; --split gives \
+                 it up there"
+            ),
+            ErrorKind::BreaksClients => format!("{message}; --force joins nevertheless"),
+            _ => message,
         }
     }
 }
@@ -80,11 +111,13 @@ impl Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let advice = match self.kind {
-            ErrorKind::NoGroups => ": Admin::try_join adds a second one",
-            ErrorKind::GroupLeaves => ". Admin::try_join lets it stay",
-            ErrorKind::AddressesInUse(_) => ", call Admin::try_give_up, and start them again",
+            ErrorKind::NoGroups => ": a join adds a second one",
+            ErrorKind::GroupLeaves => ". Another join lets it stay",
+            ErrorKind::AddressesInUse(_) => ", give that group up, and start them again",
             ErrorKind::HasMajority => ". Admin::try_leave gives its keys to the others",
-            ErrorKind::GroupDown { .. } | ErrorKind::NoRoom | ErrorKind::Other => "",
+            ErrorKind::NeedsLayout => ". Choose `whole` or `split` for the join",
+            ErrorKind::BreaksClients => "; with `force`, it joins nevertheless",
+            _ => "",
         };
         write!(f, "{}{advice}", self.message)
     }
@@ -111,6 +144,8 @@ mod tests {
             (ErrorKind::GroupLeaves, "'kvraft join'"),
             (ErrorKind::AddressesInUse(2), "'kvraft leave 2 --lost'"),
             (ErrorKind::HasMajority, "Without --lost"),
+            (ErrorKind::NeedsLayout, "--whole"),
+            (ErrorKind::BreaksClients, "--force"),
             (ErrorKind::GroupDown { group: 2, lost: vec![1, 3] }, "'kvraft leave 1,3,2 --lost'"),
         ];
         for (kind, advice) in kinds {

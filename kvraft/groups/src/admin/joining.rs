@@ -38,14 +38,14 @@ impl<T: Transport> Admin<T> {
         store: &[String],
         new: &[String],
     ) -> Result<(Plan, GroupId), Error> {
-        let old = self.survey(store, None).await?;
+        let old = self.survey(store, None).await.map_err(Error::unavailable)?;
         let new = self.survey_one_cluster(new).await?;
         let is_group = new.membership.as_ref().is_some_and(Membership::is_living);
         if old.servers == new.servers && !is_group {
             let why = "these servers belong to one cluster: a new group needs servers of its own";
-            return Err(Error::new(ErrorKind::Other, why));
+            return Err(Error::new(ErrorKind::Invalid, why));
         }
-        let overview = self.overview(&old.servers).await?;
+        let overview = self.overview(&old.servers).await.map_err(Error::unavailable)?;
         let known_id = check_new_group(&new, overview.as_ref().map(|it| &it.plan))?;
         if let (Some(Overview { plan, .. }), Some(own)) = (&overview, &new.membership) {
             check_no_copy(&new, plan)?;
@@ -87,7 +87,7 @@ impl<T: Transport> Admin<T> {
 
     /// Gives the plan to a group whose own plan lacks addresses, because it comes from a backup.
     /// Such a group can't fetch the plan from the others.
-    async fn tell_if_restored(&mut self, survey: &Survey, plan: &Plan) -> Result<(), String> {
+    async fn tell_if_restored(&mut self, survey: &Survey, plan: &Plan) -> Result<(), Error> {
         let Some(own) = &survey.membership else { return Ok(()) };
         let lacks_addresses = own.plan().living().any(|it| it.servers.is_empty());
         match plan.group(own.me()) {
@@ -97,14 +97,15 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Returns the survey of a cluster, and checks that all these servers belong to it.
-    async fn survey_one_cluster(&mut self, servers: &[String]) -> Result<Survey, String> {
-        let survey = self.survey(servers, None).await?;
+    async fn survey_one_cluster(&mut self, servers: &[String]) -> Result<Survey, Error> {
+        let survey = self.survey(servers, None).await.map_err(Error::unavailable)?;
         // An address that the cluster doesn't list may be another name for one of its servers.
         for server in servers.iter().filter(|it| !survey.servers.contains(it)) {
-            if self.survey(std::slice::from_ref(server), None).await?.servers != survey.servers {
-                return Err(format!(
-                    "{server} belongs to another cluster: let one join after the other"
-                ));
+            let other = self.survey(std::slice::from_ref(server), None).await;
+            if other.map_err(Error::unavailable)?.servers != survey.servers {
+                let why =
+                    format!("{server} belongs to another cluster: let one join after the other");
+                return Err(Error::new(ErrorKind::Invalid, why));
             }
         }
         Ok(survey)
@@ -128,7 +129,7 @@ impl<T: Transport> Admin<T> {
 
     /// Lets a cluster sort its keys by slot, with pauses under load. Returns how many keys it has
     /// sorted before the last portion.
-    async fn index(&mut self, cluster: &Survey) -> Result<u64, String> {
+    async fn index(&mut self, cluster: &Survey) -> Result<u64, Error> {
         let mut pace = Pace::new();
         let mut counted = cluster.servers.clone();
         let mut done = 0;
@@ -170,7 +171,7 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Makes a cluster a group without slots, and returns its name.
-    async fn enter(&mut self, new: &Survey, plan: &Plan) -> Result<GroupId, String> {
+    async fn enter(&mut self, new: &Survey, plan: &Plan) -> Result<GroupId, Error> {
         let me = GroupId::new(self.rng.next_u64());
         let enter = plan.guard(GroupOp::Enter { me, plan: plan.clone() });
         self.submit(&new.servers, None, enter).await?;
@@ -183,7 +184,7 @@ impl<T: Transport> Admin<T> {
 
     /// Checks that each server of two clusters reaches each server of the other one. A minority of
     /// the `old` cluster may be dead, so that its keys can move to other machines.
-    async fn check_links(&mut self, old: &[String], new: &[String]) -> Result<(), String> {
+    async fn check_links(&mut self, old: &[String], new: &[String]) -> Result<(), Error> {
         let mut dead = Vec::new();
         // The old servers come first, so the dead ones are known before others try to reach them.
         for (from, to) in pairs(old, new).into_iter().chain(pairs(new, old)) {
@@ -196,10 +197,12 @@ impl<T: Transport> Admin<T> {
                 dead.push(from);
                 continue;
             }
-            match self.accept(from, reply)?.answer {
+            match self.accept(from, reply).map_err(Error::unavailable)?.answer {
                 Answer::Reached(Ok(())) => {}
-                Answer::Reached(Err(why)) => return Err(format!("{from} can't reach {to}: {why}")),
-                _ => return Err(format!("{from} can't say whether it reaches {to}")),
+                Answer::Reached(Err(why)) => {
+                    return Err(format!("{from} can't reach {to}: {why}").into());
+                }
+                _ => return Err(format!("{from} can't say whether it reaches {to}").into()),
             }
         }
         Ok(())

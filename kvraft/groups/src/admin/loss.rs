@@ -57,7 +57,7 @@ impl<T: Transport> Admin<T> {
         let mut plan = without(&rest, &lost, Standing::Lost)?;
         // A lost group may have made plans that no other has seen. A new era is later than those.
         plan.version = previous.next_era();
-        Ok(self.change(&previous, plan).await?)
+        self.change(&previous, plan).await
     }
 
     /// Checks that a group has addresses, and commits nothing there.

@@ -1,21 +1,23 @@
 //! Computes the next plan. Nothing here asks a server.
 
+use super::error::{Error, ErrorKind};
 use kvraft_sharding::balance::balance;
 use kvraft_store::group::{Group, GroupId, Plan, Standing};
 use kvraft_store::slots::{BySlot, SLOTS, Slot};
 
 /// Returns the group with a number.
-pub(super) fn find(plan: &Plan, number: u32) -> Result<&Group, String> {
+pub(super) fn find(plan: &Plan, number: u32) -> Result<&Group, Error> {
     if let Some(group) = plan.groups.iter().find(|it| it.number == number) {
         return Ok(group);
     }
     let numbers: Vec<_> = plan.groups.iter().map(|it| it.number.to_string()).collect();
-    Err(format!("there is no group {number}, but only {}", numbers.join(", ")))
+    let message = format!("there is no group {number}, but only {}", numbers.join(", "));
+    Err(Error::new(ErrorKind::Invalid, message))
 }
 
 /// Returns the groups with these numbers, except those that have left or are lost: an interrupted
 /// command must be repeatable. Fails if no group ever had one of the numbers.
-pub(super) fn find_living<'a>(plan: &'a Plan, numbers: &[u32]) -> Result<Vec<&'a Group>, String> {
+pub(super) fn find_living<'a>(plan: &'a Plan, numbers: &[u32]) -> Result<Vec<&'a Group>, Error> {
     for number in numbers {
         let was_ever_used = (1..=plan.last_number).contains(number);
         if !was_ever_used {
@@ -48,7 +50,7 @@ pub(super) fn without(
     previous: &Plan,
     groups: &[&Group],
     standing: Standing,
-) -> Result<Plan, String> {
+) -> Result<Plan, Error> {
     let mut plan = previous.clone();
     for group in &mut plan.groups {
         if groups.iter().any(|gone| gone.id == group.id) {
@@ -56,7 +58,10 @@ pub(super) fn without(
         }
     }
     if plan.groups.iter().all(|it| it.standing != Standing::Stays) {
-        return Err("no group would stay: let another one join first".into());
+        return Err(Error::new(
+            ErrorKind::Invalid,
+            "no group would stay: let another one join first",
+        ));
     }
     spread(&mut plan);
     Ok(plan)
