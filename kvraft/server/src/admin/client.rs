@@ -1,23 +1,17 @@
-//! A client for commands that ask servers, such as `kvraft status`.
+//! A blocking connection to one server, and what its `INFO` says.
 
-mod one_store;
-
-pub use one_store::{is_same_cluster, members};
-
-use crate::advice;
+use crate::link::{self, Frames, MAX_FRAME, write_frame};
 use kvraft_groups::admin::NoReply;
 use kvraft_groups::{Ask, Reply, Request};
 use kvraft_host::health::REMOVED;
 use kvraft_host::operator::client::{CLOSED, Client as Connection, ClientError};
-use kvraft_server::access::Access;
-use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
-use kvraft_server::serve::words;
+use kvraft_resp::ErrorReply;
 use kvraft_store::DATABASES;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, BufRead, ErrorKind, Write};
 use std::path::Path;
-use std::thread;
+use std::time::Instant;
 
 /// How many times as long a server may take if it has to wait for others. It gives up earlier.
 const LONG_WAITS: usize = 6;
@@ -27,89 +21,6 @@ pub const NO_REPLY: &str = "no answer within a second";
 
 /// The cluster that `kvraft` starts.
 pub const DEFAULT_SERVERS: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
-
-/// The servers that a command asks.
-#[derive(clap::Args)]
-pub struct Servers {
-    /// Addresses of all servers
-    #[arg(value_name = "HOST:PORT", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
-    named: Vec<String>,
-    /// The same, as other commands name them
-    #[arg(
-        long,
-        value_name = "HOST:PORT,…",
-        value_delimiter = ',',
-        conflicts_with = "named",
-        hide = true
-    )]
-    store: Vec<String>,
-    #[command(flatten)]
-    pub access: Access,
-}
-
-impl Servers {
-    pub fn new(servers: Vec<String>, access: Access) -> Self {
-        Self { named: servers, store: Vec::new(), access }
-    }
-
-    fn addresses(&self) -> Vec<String> {
-        words(if self.store.is_empty() { &self.named } else { &self.store })
-    }
-
-    /// Connects to each server in turn, and asks for its state. Returns each address with the
-    /// result.
-    ///
-    /// # Errors
-    /// If the password can't be read.
-    pub fn ask(&self) -> Result<impl Iterator<Item = (String, Answer)>, String> {
-        let password = self.access.password()?;
-        let ask = move |server: String| {
-            let answer = self.ask_one(&server, password.as_deref());
-            (server, answer)
-        };
-        Ok(self.addresses().into_iter().map(ask))
-    }
-
-    /// Asks all servers for their states, at the same time.
-    ///
-    /// # Errors
-    /// If the password can't be read.
-    pub fn states(&self) -> Result<Vec<State>, String> {
-        self.each(|answer| answer.map(|(info, _)| info))
-    }
-
-    /// Asks all servers for their states, at the same time, and calls a function with each answer.
-    ///
-    /// # Errors
-    /// If the password can't be read.
-    pub fn each<T: Send>(
-        &self,
-        then: impl Fn(Answer) -> T + Sync,
-    ) -> Result<Vec<(String, T)>, String> {
-        let password = self.access.password()?;
-        let ask = |server: String| {
-            let result = then(self.ask_one(&server, password.as_deref()));
-            (server, result)
-        };
-        thread::scope(|scope| {
-            let servers = self.addresses().into_iter();
-            let threads: Vec<_> = servers.map(|server| scope.spawn(|| ask(server))).collect();
-            Ok(threads.into_iter().map(|it| it.join().expect("a thread has panicked")).collect())
-        })
-    }
-
-    fn ask_one(&self, server: &str, password: Option<&str>) -> Answer {
-        let mut client = Client::connect(server, self.access.certificates.as_deref(), password)?;
-        Ok((client.info()?, client))
-    }
-
-    /// Asks the leader for its state. `info` is the state of a server, which names the leader.
-    pub fn ask_leader(&self, info: &Info) -> Option<(Info, Client)> {
-        let leader = info.get("leader_address").filter(|it| !it.is_empty())?;
-        let answer = self.ask_one(leader, self.access.password().ok()?.as_deref()).ok()?;
-        is_same_cluster(info, &answer.0).then_some(answer)
-    }
-}
 
 /// The state of a server and the connection to it, or why it doesn't answer.
 pub type Answer = Result<(Info, Client), Failure>;
@@ -175,7 +86,11 @@ const DELAYS_LOGINS: &str =
     "it runs, but delays the login: see its log for failed logins from this address";
 
 /// A connection to one server.
-pub struct Client(Connection);
+pub struct Client {
+    connection: Connection,
+    /// Ends the long waits.
+    pub(super) deadline: Option<Instant>,
+}
 
 impl Client {
     /// Connects to a server, with TLS if there is a folder with certificates. Logs in if there is a
@@ -194,7 +109,7 @@ impl Client {
             {
                 Err(Failure::Refusal(DELAYS_LOGINS.into()))
             }
-            result => result.map(Self).map_err(Failure::of),
+            result => Ok(Self { connection: result.map_err(Failure::of)?, deadline: None }),
         }
     }
 
@@ -211,9 +126,9 @@ impl Client {
             if database > 0 {
                 self.command(&["SELECT", &database.to_string()])?;
             }
-            self.0.send(&["DBSIZE"])?;
+            self.connection.send(&["DBSIZE"])?;
             self.wait(LONG_WAITS)?;
-            self.0.answer().map(drop)
+            self.connection.answer().map(drop)
         };
         let mut databases = 0..if is_whole { DATABASES } else { 1 };
         let Err(error) = databases.try_for_each(&mut count_keys) else { return Ok(()) };
@@ -226,7 +141,10 @@ impl Client {
     /// Waits for input, for this many timeouts at most.
     fn wait(&mut self, timeouts: usize) -> io::Result<()> {
         for _ in 0..timeouts {
-            match self.0.socket.fill_buf() {
+            if self.deadline.is_some_and(|it| Instant::now() >= it) {
+                break;
+            }
+            match self.connection.socket.fill_buf() {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 result => return result.map(drop),
             }
@@ -235,19 +153,19 @@ impl Client {
     }
 
     /// Turns the connection into a [link], for [`request`](Self::request).
-    pub fn into_link(mut self) -> Result<Self, NoReply> {
+    pub(super) fn into_link(mut self) -> Result<Self, Failure> {
         let Err(error) = self.command(&[link::COMMAND]) else { return Ok(self) };
         match error.error_reply() {
-            Some(line) => Err(NoReply::Refusal(link::explain(line))),
-            None => Err(Failure::of(error).into()),
+            Some(line) => Err(Failure::Refusal(link::explain(line))),
+            None => Err(Failure::of(error)),
         }
     }
 
     /// Sends a request over a link, and returns the reply.
-    pub fn request(&mut self, request: &Request) -> Result<Reply, NoReply> {
+    pub(super) fn request(&mut self, request: &Request) -> Result<Reply, NoReply> {
         let (mut bytes, mut frames) = (Vec::new(), Frames::default());
         write_frame(request, &mut bytes);
-        self.0.socket.get_mut().write_all(&bytes).map_err(Failure::of)?;
+        self.connection.socket.get_mut().write_all(&bytes).map_err(Failure::of)?;
         let waits =
             if matches!(request.ask, Ask::Survey | Ask::Sizes { .. }) { 1 } else { LONG_WAITS };
         loop {
@@ -255,17 +173,17 @@ impl Client {
                 return Ok(reply);
             }
             self.wait(waits).map_err(Failure::of)?;
-            let bytes = self.0.socket.buffer();
+            let bytes = self.connection.socket.buffer();
             if bytes.is_empty() {
                 return Err(NoReply::Silence(CLOSED.into()));
             }
             frames.receive(bytes);
-            self.0.socket.consume(bytes.len());
+            self.connection.socket.consume(bytes.len());
         }
     }
 
     pub fn command(&mut self, words: &[&str]) -> Result<Option<Vec<u8>>, ClientError> {
-        self.0.command(words)
+        self.connection.command(words)
     }
 }
 
@@ -276,6 +194,11 @@ pub enum Failure {
     Silence(String),
     /// The server may run, but this program can't use it.
     Refusal(String),
+    /// The password or the certificates don't fit. Only `text` names options of `kvraft`.
+    Denied {
+        text: String,
+        cause: String,
+    },
     Removed,
 }
 
@@ -285,7 +208,12 @@ impl Failure {
         match &error {
             ClientError::Removed => Self::Removed,
             _ if error.is_refusal() => {
-                Self::Refusal(format!("no answer: {}", advice::client(&error)))
+                let text = format!("no answer: {}", advise(&error));
+                if is_denial(&error) {
+                    Self::Denied { text, cause: error.to_string() }
+                } else {
+                    Self::Refusal(text)
+                }
             }
             ClientError::Io(error) if error.kind() == ErrorKind::WouldBlock => {
                 Self::Silence(NO_REPLY.into())
@@ -299,9 +227,37 @@ impl Failure {
 
     pub fn text(&self) -> &str {
         match self {
-            Self::Silence(text) | Self::Refusal(text) => text,
+            Self::Silence(text) | Self::Refusal(text) | Self::Denied { text, .. } => text,
             Self::Removed => REMOVED,
         }
+    }
+}
+
+fn is_denial(error: &ClientError) -> bool {
+    match error {
+        ClientError::UsesTls
+        | ClientError::NeedsPassword
+        | ClientError::NeedsAdmin
+        | ClientError::Certificates(_) => true,
+        ClientError::Other(line) => matches!(
+            ErrorReply::parse_line(line),
+            Some(ErrorReply::WrongPassword | ErrorReply::NeedlessPassword)
+        ),
+        // TLS reports its errors as invalid data.
+        ClientError::Io(error) => error.kind() == ErrorKind::InvalidData,
+        _ => false,
+    }
+}
+
+/// Puts an error into words, with the options of `kvraft` that help.
+pub fn advise(error: &ClientError) -> String {
+    match error {
+        ClientError::UsesTls => format!("{error}: add --certificates DIR"),
+        ClientError::NeedsPassword => format!("{error}: add --password-file FILE"),
+        ClientError::TooManyClients => {
+            "it has as many clients as --max-clients allows: close one, or raise the limit".into()
+        }
+        _ => error.to_string(),
     }
 }
 
@@ -327,10 +283,10 @@ impl From<Failure> for NoReply {
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_types, reason = "the server is real")]
 mod tests {
     use super::*;
     use std::net::TcpListener;
+    use std::thread;
 
     /// Asks a server for a link. It sends these bytes, and closes the connection.
     fn link_to_server_that_says(answer: &'static [u8]) -> NoReply {
@@ -344,8 +300,8 @@ mod tests {
                 io::copy(&mut socket, &mut io::sink()).ok();
             });
             Client::connect(&address, None, None)
-                .map_err(NoReply::from)
                 .and_then(Client::into_link)
+                .map_err(NoReply::from)
                 .err()
                 .unwrap()
         })

@@ -1,9 +1,8 @@
 //! Finds out what the clients of two clusters would lose by a join. There is no way back from it.
 
-use crate::client::{Info, Servers, number};
-use crate::output::warn;
+use super::client::{Info, number};
+use super::operator::Operator;
 use kvraft_groups::Survey;
-use kvraft_server::access::Access;
 use kvraft_store::internal::calls;
 
 /// Commands count if they are younger than this, in seconds. A job may run only once a day.
@@ -19,13 +18,13 @@ pub struct Losses {
 
 impl Losses {
     /// Asks the servers of both clusters, unless they are groups already.
-    pub fn find(store: &Survey, joining: &Survey, access: &Access) -> Result<Self, String> {
+    pub fn find(store: &Survey, joining: &Survey, operator: &Operator) -> Self {
         let mut losses = Self::default();
-        let mut infos = losses.ask(store, access)?;
+        let mut infos = losses.ask(store, operator);
         // Servers forget their counts at a restart, but the level of a data directory stays.
         let is_marked = |info: &Info| number(info, "folder_level") >= Some(calls::LEVEL.into());
         let has_marked_directory = infos.iter().any(is_marked);
-        infos.extend(losses.ask(joining, access)?);
+        infos.extend(losses.ask(joining, operator));
 
         losses.by_split = losses_by_split(&infos);
         if has_marked_directory && losses.by_split.is_empty() {
@@ -40,30 +39,30 @@ impl Losses {
                  their database, so let these clients select the same one"
             ));
         }
-        Ok(losses)
+        losses
     }
 
-    fn ask(&mut self, cluster: &Survey, access: &Access) -> Result<Vec<Info>, String> {
+    fn ask(&mut self, cluster: &Survey, operator: &Operator) -> Vec<Info> {
         let mut infos = Vec::new();
         if cluster.membership.is_some() {
-            return Ok(infos);
+            return infos;
         }
-        let states = Servers::new(cluster.servers.clone(), access.clone()).states()?;
+        let states = operator.states(&cluster.servers);
         if states.iter().all(|(_, info)| info.is_err()) {
             let servers = cluster.servers.join(",");
             self.others
                 .push(format!("{servers} didn't say in time what clients have sent. Try again"));
-            return Ok(infos);
+            return infos;
         }
         for (server, info) in states {
             match info {
                 Ok(info) => infos.push(info),
-                Err(_) => warn(&format!(
-                    "kvraft: {server} doesn't answer, so the commands of its clients aren't checked"
+                Err(_) => operator.warn(&format!(
+                    "{server} doesn't answer, so the commands of its clients aren't checked"
                 )),
             }
         }
-        Ok(infos)
+        infos
     }
 }
 
@@ -153,7 +152,7 @@ fn is_positive(info: &Info, metric: &str) -> bool {
 
 #[test]
 fn an_old_server_that_has_run_scripts_keeps_a_join_from_passing() {
-    let has_use = |text: &str| has_uncounted_use(&crate::client::parse_info(text.as_bytes()));
+    let has_use = |text: &str| has_uncounted_use(&super::client::parse_info(text.as_bytes()));
     assert!(has_use("rounds:1\npubsub_channels:0"));
     assert!(!has_use("rounds:0\npubsub_channels:0"));
     assert!(!has_use("rounds:1\nsingle_group_commands:0"));
@@ -161,7 +160,7 @@ fn an_old_server_that_has_run_scripts_keeps_a_join_from_passing() {
 
 #[test]
 fn a_waiting_client_keeps_a_join_from_passing_in_any_version() {
-    let has_clients = |text: &str| has_waiting_clients(&crate::client::parse_info(text.as_bytes()));
+    let has_clients = |text: &str| has_waiting_clients(&super::client::parse_info(text.as_bytes()));
     assert!(has_clients("rounds:0\npubsub_channels:2"));
     assert!(has_clients("single_group_commands:1\nblocked_clients:1"));
     assert!(!has_clients("single_group_clients:0\nblocked_clients:1"));

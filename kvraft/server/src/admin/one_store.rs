@@ -1,66 +1,60 @@
 //! Checks that a list of addresses leads to one store. An address of a removed server may have
 //! passed to another cluster, which takes the same login.
 
-use super::{DEFAULT_SERVERS, Info, Servers};
+use super::client::{DEFAULT_SERVERS, Info, has_groups};
+use super::operator::Operator;
 use kvraft_host::operator::MembershipClient;
 use kvraft_host::operator::foreign_cluster::check_known;
 
-impl Servers {
-    /// Asks the servers, and fails unless those that answer are of one cluster, or of the groups of
-    /// one store.
-    pub fn check_one_store(&self) -> Result<(), String> {
-        if self.addresses().len() < 2 {
-            return Ok(());
-        }
-        let states = self.states()?;
-        self.compare(states.iter().filter_map(|it| Some((&it.0, it.1.as_ref().ok()?))))
+/// Asks the servers, and fails unless those that answer are of one cluster, or of the groups of
+/// one store.
+pub fn check(operator: &Operator, named: &[String]) -> Result<(), String> {
+    if named.len() < 2 {
+        return Ok(());
     }
+    let states = operator.states(named);
+    compare(operator, named, states.iter().filter_map(|it| Some((&it.0, it.1.as_ref().ok()?))))
+}
 
-    /// Like [`check_one_store`](Self::check_one_store), with the answers to `INFO` at hand.
-    pub fn compare<'a>(
-        &self,
-        answers: impl Iterator<Item = (&'a String, &'a Info)>,
-    ) -> Result<(), String> {
-        // Version 0.4.0 shows no id.
-        let answers: Vec<_> = answers.filter(|it| it.1.contains_key("cluster_id")).collect();
-        // A server that lags may know no groups yet, so the best informed speaks for its cluster.
-        let speaker = |info: &'a Info| {
-            let mut own = answers.iter().map(|it| it.1).filter(|it| is_same_cluster(it, info));
-            own.find(|it| super::has_groups(it)).unwrap_or(info)
-        };
-        let Some(&(server, first)) = answers.first() else { return Ok(()) };
-        for &(other, info) in &answers {
-            if !is_same_store(speaker(first), speaker(info)) {
-                return Err(format!(
-                    "{server} is of the cluster {}, but {other} is of another cluster, {}. Name \
+/// Like [`check`], with the answers to `INFO` at hand.
+pub fn compare<'a>(
+    operator: &Operator,
+    named: &[String],
+    answers: impl Iterator<Item = (&'a String, &'a Info)>,
+) -> Result<(), String> {
+    // Version 0.4.0 shows no id.
+    let answers: Vec<_> = answers.filter(|it| it.1.contains_key("cluster_id")).collect();
+    // A server that lags may know no groups yet, so the best informed speaks for its cluster.
+    let speaker = |info: &'a Info| {
+        let mut own = answers.iter().map(|it| it.1).filter(|it| is_same_cluster(it, info));
+        own.find(|it| has_groups(it)).unwrap_or(info)
+    };
+    let Some(&(server, first)) = answers.first() else { return Ok(()) };
+    for &(other, info) in &answers {
+        if !is_same_store(speaker(first), speaker(info)) {
+            return Err(format!(
+                "{server} is of the cluster {}, but {other} is of another cluster, {}. Name \
                      the servers of only one",
-                    members(first).join(","),
-                    members(info).join(",")
-                ));
-            }
+                members(first).join(","),
+                members(info).join(",")
+            ));
         }
-        // Version 0.5.0 doesn't show the addresses of other groups.
-        if super::has_groups(speaker(first)) && !speaker(first).contains_key("group_servers") {
-            return Ok(());
-        }
-        let named = self.addresses();
-        let answering: Vec<_> = answers.iter().map(|it| it.0.clone()).collect();
-        let mut known = [members(first), addresses(speaker(first), "group_servers")].concat();
-        if named == DEFAULT_SERVERS || check_known(&named, &answering, &known).is_ok() {
-            return Ok(());
-        }
-        // `INFO` lacks the first servers, once they are replaced.
-        known.extend(self.membership_client(server)?.known_addresses().unwrap_or_default());
-        check_known(&named, &answering, &known).map_err(|why| format!("{server}: {why}"))
     }
-
-    /// Returns a client that asks one server about its cluster.
-    fn membership_client(&self, server: &str) -> Result<MembershipClient, String> {
-        let mut client = MembershipClient::new(vec![server.into()]);
-        client.certificates.clone_from(&self.access.certificates);
-        client.password = self.access.password()?;
-        Ok(client)
+    // Version 0.5.0 doesn't show the addresses of other groups.
+    if has_groups(speaker(first)) && !speaker(first).contains_key("group_servers") {
+        return Ok(());
     }
+    let answering: Vec<_> = answers.iter().map(|it| it.0.clone()).collect();
+    let mut known = [members(first), addresses(speaker(first), "group_servers")].concat();
+    if named == DEFAULT_SERVERS || check_known(named, &answering, &known).is_ok() {
+        return Ok(());
+    }
+    // `INFO` lacks the first servers, once they are replaced.
+    let mut client = MembershipClient::new(vec![server.clone()]);
+    client.certificates.clone_from(&operator.certificates);
+    client.password.clone_from(&operator.password);
+    known.extend(client.known_addresses().unwrap_or_default());
+    check_known(named, &answering, &known).map_err(|why| format!("{server}: {why}"))
 }
 
 /// Returns false if two servers show different cluster ids.
@@ -76,7 +70,7 @@ fn is_same_store(one: &Info, other: &Info) -> bool {
         return one == other;
     }
     // Version 0.5.0 doesn't show its store.
-    super::has_groups(one) && super::has_groups(other) && one.get("group") != other.get("group")
+    has_groups(one) && has_groups(other) && one.get("group") != other.get("group")
 }
 
 /// Returns the addresses in a list of `name=address`.

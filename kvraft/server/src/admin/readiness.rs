@@ -1,7 +1,7 @@
 //! Finds out whether the clients of all servers of a store would agree that a change is done.
 
-use crate::client::{Client, Servers, is_cut_off, number, role};
-use kvraft_server::access::Access;
+use super::client::{Client, is_cut_off, number, role};
+use super::operator::Operator;
 use kvraft_store::group::Plan;
 use std::time::{Duration, Instant};
 
@@ -15,14 +15,14 @@ const SERVING_LIMIT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Waits until each server that is up has a plan. The error names a server that has none.
-pub fn wait_until_heard(access: &Access, plan: &Plan) -> Result<(), String> {
-    wait(access, plan, HEARING_LIMIT, |_| Ok(()))
+pub fn wait_until_heard(operator: &Operator, plan: &Plan) -> Result<(), String> {
+    wait(operator, plan, HEARING_LIMIT, |_| Ok(()))
 }
 
 /// Waits until each server that is up knows where a fulfilled plan has the slots, and reaches all
 /// of them.
-pub fn wait_until_served(access: &Access, plan: &Plan) -> Result<(), String> {
-    wait(access, plan, SERVING_LIMIT, |client| {
+pub(super) fn wait_until_served(operator: &Operator, plan: &Plan) -> Result<(), String> {
+    wait(operator, plan, SERVING_LIMIT, |client| {
         // On the way, the server learns of most moves.
         client.read_all_slots()?;
         let info = client.info()?;
@@ -35,23 +35,21 @@ pub fn wait_until_served(access: &Access, plan: &Plan) -> Result<(), String> {
 
 /// Waits until the servers of groups that have left know the latest plan. They can't be asked: no
 /// plan has their addresses.
-#[expect(clippy::disallowed_methods, reason = "this program waits for others")]
-pub fn wait_for_former_groups() {
+pub(super) fn wait_for_former_groups() {
     std::thread::sleep(SPREAD_TIME);
 }
 
-/// Waits until all servers that are up have a plan, and pass a test.
-#[expect(clippy::disallowed_methods, reason = "this program waits for others")]
+/// Waits until all servers that are up have a plan, and pass a test. A deadline replaces `limit`.
 fn wait(
-    access: &Access,
+    operator: &Operator,
     plan: &Plan,
     limit: Duration,
     test: impl Fn(&mut Client) -> Result<(), String> + Sync,
 ) -> Result<(), String> {
-    let servers = plan.living().flat_map(|group| group.servers.clone()).collect();
-    let (servers, start) = (Servers::new(servers, access.clone()), Instant::now());
+    let servers: Vec<_> = plan.living().flat_map(|group| group.servers.clone()).collect();
+    let end = operator.deadline.unwrap_or(Instant::now() + limit);
     loop {
-        let results = servers.each(|answer| {
+        let results = operator.each(&servers, |answer| {
             let (info, mut client) = answer.ok().filter(|(info, _)| {
                 matches!(role(info), "leader" | "follower") && !is_cut_off(info)
             })?;
@@ -61,7 +59,7 @@ fn wait(
             } else {
                 Err("it hasn't heard of the plan".into())
             })
-        })?;
+        });
         let mut up =
             results.into_iter().filter_map(|(server, result)| Some((server, result?))).peekable();
         let why = match up.peek() {
@@ -69,8 +67,10 @@ fn wait(
             Some(_) => up.find_map(|(server, result)| Some(format!("{server}: {}", result.err()?))),
         };
         match why {
+            // After the deadline, servers that are up look as if they were down.
+            None if operator.is_late() => return Err("the timeout has passed".into()),
             None => return Ok(()),
-            Some(why) if start.elapsed() >= limit => return Err(why),
+            Some(why) if Instant::now() >= end => return Err(why),
             Some(_) => std::thread::sleep(PAUSE),
         }
     }

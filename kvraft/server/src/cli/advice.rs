@@ -1,21 +1,12 @@
 //! Puts the errors of the operator's commands into words, with the options and commands that help.
 
+pub use kvraft_server::admin::client::advise as client;
+
 use kvraft_host::operator::client::ClientError;
 use kvraft_host::operator::{AdminError, BackupError, Delay, Unusable};
 use kvraft_rsm::internal::{RefusalReason, WaitReason};
 
 const MOVE_GROUP: &str = ". To take it to other machines, use 'kvraft join' and 'kvraft leave'";
-
-pub fn client(error: &ClientError) -> String {
-    match error {
-        ClientError::UsesTls => format!("{error}: add --certificates DIR"),
-        ClientError::NeedsPassword => format!("{error}: add --password-file FILE"),
-        ClientError::TooManyClients => {
-            "it has as many clients as --max-clients allows: close one, or raise the limit".into()
-        }
-        _ => error.to_string(),
-    }
-}
 
 pub fn admin(error: &AdminError) -> String {
     match error {

@@ -1,22 +1,18 @@
 //! `kvraft join`, `leave`, `move` and `balance`: change which groups a store has, and where its
 //! slots and databases are.
 
-mod join;
-mod losses;
-
-pub use join::{Join, choose_layout, join};
-
-use crate::admin::{self, Admin, finish, planned_group, show_servers, target_slots, wait_for_rest};
-use crate::client::{DEFAULT_SERVERS, Servers};
+use crate::admin::{operator, planned_group, show_servers, target_slots};
+use crate::client::DEFAULT_SERVERS;
 use crate::output::{print_line, warn};
-use crate::readiness::{wait_for_former_groups, wait_until_heard, wait_until_served};
-use kvraft_groups::Survey;
 use kvraft_server::access::Access;
-use kvraft_server::serve::{host_and_port, size, words};
+use kvraft_server::admin::readiness::wait_until_heard;
+use kvraft_server::admin::{self, Error, JoinOptions, StoreAdmin};
+use kvraft_server::serve::size;
 use kvraft_store::DATABASES;
-use kvraft_store::group::{Group, Layout, Membership, Plan, Standing};
-use kvraft_store::slots::{SLOTS, Slot, slot_of_database};
+use kvraft_store::group::{Plan, Standing};
+use kvraft_store::slots::{SLOTS, Slot};
 use std::ops::Range;
+use std::time::Duration;
 
 /// The store that a command changes.
 #[derive(clap::Args)]
@@ -39,6 +35,24 @@ pub struct Change {
     wait: bool,
     #[command(flatten)]
     store: Store,
+}
+
+#[derive(clap::Args)]
+pub struct Join {
+    /// Addresses of servers of the new group: a running cluster without keys
+    #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
+    servers: Vec<String>,
+    /// At the first join, keep database 0 in one group, with collections, Lua and pub/sub
+    #[arg(long)]
+    whole: bool,
+    /// At the first join, split database 0 over all groups, even if it has had more than strings
+    #[arg(long, conflicts_with = "whole")]
+    split: bool,
+    /// Join even if that changes what clients have lately relied on. Without --whole, it splits
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    change: Change,
 }
 
 #[derive(clap::Args)]
@@ -93,25 +107,9 @@ pub fn parse_database(text: &str) -> Result<u8, String> {
     })
 }
 
-fn addresses(list: &[String]) -> Result<Vec<String>, String> {
-    let servers = words(list);
-    servers.iter().try_for_each(|server| host_and_port(server).map(drop))?;
-    if servers.is_empty() {
-        Err("name a server, such as 127.0.0.1:7001".into())
-    } else {
-        Ok(servers)
-    }
-}
-
 impl Store {
-    /// Returns an admin, and the survey of the named cluster.
-    fn connect(&self) -> Result<(Admin, Survey), String> {
-        let (mut admin, named) = (admin::connect(&self.access)?, addresses(&self.addresses)?);
-        Servers::new(named.clone(), self.access.clone()).check_one_store()?;
-        admin.speed = self.speed;
-        let advice = |why| format!("{why}. Name servers of the store with --store");
-        let survey = finish(admin.survey(&named, None)).map_err(advice)?;
-        Ok((admin, survey))
+    fn admin(&self) -> Result<StoreAdmin, String> {
+        Ok(StoreAdmin::new(&self.addresses).with_operator(operator(&self.access)?, self.speed))
     }
 }
 
@@ -126,10 +124,9 @@ pub fn print_plan(plan: &Plan) -> Result<(), String> {
 }
 
 /// Warns if a group doesn't answer, and returns whether there is such a one.
-fn warn_of_silence(admin: &mut Admin, servers: &[String]) -> bool {
-    let Ok(overview) = admin::overview(admin, servers) else { return false };
-    let silent = overview.plan.living().find(|group| overview.membership(group.id).is_none());
-    if let Some(Group { number, .. }) = silent {
+fn warn_of_silence(admin: &StoreAdmin) -> bool {
+    let silent = admin.silent_group();
+    if let Some(number) = silent {
         warn(&format!(
             "kvraft: group {number} doesn't answer. Its own slots, and all for groups that have \
              none yet, move when it is back, or given up"
@@ -138,100 +135,65 @@ fn warn_of_silence(admin: &mut Admin, servers: &[String]) -> bool {
     silent.is_some()
 }
 
-/// Waits until the slots have moved, and all servers serve them. `wanted` is the plan that this
-/// command has made. Returns the plan by then.
-fn wait_for_clients(
-    admin: &mut Admin,
-    servers: &[String],
-    wanted: &Plan,
-    store: &Store,
-) -> Result<Plan, String> {
-    let plan = wait_for_rest(admin, servers)?.plan;
-    // A group may have been given up before the wait began.
-    admin::check_no_loss(wanted, &plan)?;
-    wait_until_served(&store.access, &plan).map_err(|why| {
-        format!("the slots have moved, but not all clients are served: {why}. See 'kvraft status --check', and stop no server yet")
-    })?;
-    Ok(plan)
-}
-
-/// Tells the user what a command has done. `is_kept` tells whether a later plan still has what the
-/// command wanted.
+/// Tells the user what a command has done.
 fn report(
-    admin: &mut Admin,
-    before: &Survey,
-    plan: &Plan,
+    admin: &StoreAdmin,
+    made: &admin::Change,
     Change { wait, store }: &Change,
-    is_kept: impl Fn(&Plan) -> bool,
 ) -> Result<(), String> {
-    admin::end_progress(admin);
+    let plan = &made.plan;
     print_plan(plan)?;
-    let is_one_silent = warn_of_silence(admin, &before.servers);
+    let is_one_silent = warn_of_silence(admin);
     if *wait {
-        let last = wait_for_clients(admin, &before.servers, plan, store)?;
+        let last = admin.wait_for_clients(made, Duration::MAX).map_err(Error::for_command_line)?;
         if last.wishes != plan.wishes {
             print_line!("Another command has changed the plan meanwhile:")?;
             print_plan(&last)?;
         }
-        if !is_kept(&last) {
-            return Err(
-                "the later plan undoes this command. Repeat it if it is still wanted".into()
-            );
-        }
+        made.check_kept(&last).map_err(Error::for_command_line)?;
         return print_line!("All slots are in their places.");
     }
-    if let Err(why) = wait_until_heard(&store.access, plan) {
+    if let Err(why) = wait_until_heard(&operator(&store.access)?, plan) {
         warn(&format!("kvraft: {why}. Its clients may get errors until it has"));
     }
     if is_one_silent {
         print_line!("'kvraft status' shows where the slots are.")
-    } else if before.membership.as_ref().is_some_and(|it| it.plan().wishes == plan.wishes) {
+    } else if made.previous.as_ref().is_some_and(|it| it.wishes == plan.wishes) {
         print_line!("This command moves no slot. 'kvraft status' shows where they are.")
     } else {
         print_line!("Slots move while clients go on. 'kvraft status' shows how far they are.")
     }
 }
 
-/// Says which groups give their slots away. Fails if one can't, because it was given up.
-fn announce_leave(plan: &Plan, numbers: &[u32]) -> Result<(), String> {
-    for group in plan.groups.iter().filter(|it| numbers.contains(&it.number)) {
-        let number = group.number;
-        if group.standing == Standing::Lost {
-            return Err(format!(
-                "group {number} was given up with --lost, so the keys that only it had are LOST. \
-                 Never start its servers again, but keep their data directories"
-            ));
-        }
-        print_line!("The slots of group {number} move away, also if this command is stopped.")?;
+pub fn join(&Join { ref servers, whole, split, force, ref change }: &Join) -> Result<(), String> {
+    let mut options = JoinOptions::default();
+    if whole {
+        options = options.whole();
     }
-    Ok(())
+    if split {
+        options = options.split();
+    }
+    if force {
+        options = options.force();
+    }
+    let admin = change.store.admin()?;
+    report(&admin, &admin.join(servers, options).map_err(Error::for_command_line)?, change)
 }
 
 pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), String> {
-    let (mut admin, Survey { servers, .. }) = store.connect()?;
-    let plan = if lost {
-        finish(admin.give_up(&servers, groups))
-    } else {
-        finish(admin.leave(&servers, groups))
-    }?;
-    print_plan(&plan)?;
+    let admin = store.admin()?;
+    let made = if lost { admin.give_up(groups) } else { admin.leave(groups) };
+    let made = made.map_err(Error::for_command_line)?;
+    let plan = &made.plan;
+    print_plan(plan)?;
     if !lost {
-        announce_leave(&plan, groups)?;
+        for number in plan.groups.iter().map(|it| it.number).filter(|it| groups.contains(it)) {
+            made.check_not_lost(number).map_err(Error::for_command_line)?;
+            print_line!("The slots of group {number} move away, also if this command is stopped.")?;
+        }
     }
-    // The named servers may be those that leave, and be stopped soon.
-    let mut asked: Vec<_> = plan.living().collect();
-    asked.sort_by_key(|it| it.standing != Standing::Stays);
-    let asked: Vec<_> = asked.iter().flat_map(|it| it.servers.clone()).collect();
-    warn_of_silence(&mut admin, &asked);
-    let last = wait_for_clients(&mut admin, &asked, &plan, store)?;
-    if let Some(group) = last.groups.iter().find(|it| groups.contains(&it.number)) {
-        return Err(format!(
-            "group {} stays in the store: it has joined again, or another group was lost \
-             meanwhile. Don't stop its servers",
-            group.number
-        ));
-    }
-    wait_for_former_groups();
+    warn_of_silence(&admin);
+    admin.wait(&made, Duration::MAX).map_err(Error::for_command_line)?;
     for group in groups {
         // A plan shows that some group was once given up, but not which one.
         let may_be_lost = plan.era() > 0 && plan.groups.iter().all(|it| it.number != *group);
@@ -255,60 +217,24 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
     Ok(())
 }
 
-/// Refuses a move that takes a slot for a database, or the other way round.
-fn check_move(
-    layout: Layout,
-    slots: &[Range<Slot>],
-    databases: &[u8],
-    to: u32,
-) -> Result<(), String> {
-    if layout != Layout::Whole && databases.contains(&0) {
-        return Err(format!(
-            "this store has split database 0 over all slots. Move some of them, as in 'kvraft move \
-             0-99 --to {to}'"
-        ));
-    }
-    let has_database =
-        |run: &Range<Slot>| (0..DATABASES).any(|it| run.contains(&slot_of_database(it)));
-    match slots.iter().find(|run| run.len() == 1 && !has_database(run)) {
-        Some(run) if layout == Layout::Whole => Err(format!(
-            "slot {} has no database, and this store has no other keys. Name databases as in \
-             'kvraft move --database 3 --to {to}'",
-            run.start
-        )),
-        _ => Ok(()),
-    }
-}
-
 pub fn move_slots(Move { slots, database, to, change }: &Move) -> Result<(), String> {
-    let (mut admin, before) = change.store.connect()?;
-    let previous = before.membership.as_ref().map(Membership::plan);
-    let mut slots = slots.clone();
-    if let Some(plan) = previous {
-        check_move(plan.layout(), &slots, database, *to)?;
-    }
-    slots.extend(database.iter().map(|it| slot_of_database(*it)).map(|slot| slot..slot + 1));
-    let plan = finish(admin.move_slots(&before.servers, &slots, *to))?;
+    let admin = change.store.admin()?;
+    let made = if database.is_empty() {
+        admin.move_slots(slots.clone(), *to)
+    } else {
+        admin.move_databases(database, *to)
+    };
+    let made = made.map_err(Error::for_command_line)?;
     for number in database {
-        match previous.and_then(|it| planned_group(it, *number)) {
+        match made.previous.as_ref().and_then(|it| planned_group(it, *number)) {
             Some(from) if from == *to => print_line!("Database {number} belongs to group {to}."),
             _ => print_line!("Database {number} moves to group {to}."),
         }?;
     }
-    let is_kept = |last: &Plan| {
-        slots.iter().all(|it| last.wishes.within(it.clone()).eq(plan.wishes.within(it.clone())))
-    };
-    report(&mut admin, &before, &plan, change, is_kept)
+    report(&admin, &made, change)
 }
 
 pub fn balance(change: &Change) -> Result<(), String> {
-    let (mut admin, before) = change.store.connect()?;
-    let plan = finish(admin.balance(&before.servers))?;
-    report(&mut admin, &before, &plan, change, |last| {
-        let share = |id| {
-            last.wishes.runs().filter(|(_, it)| **it == id).map(|(run, _)| run.len()).sum::<usize>()
-        };
-        last.living()
-            .all(|group| share(group.id).abs_diff(usize::from(SLOTS) / last.living().count()) <= 1)
-    })
+    let admin = change.store.admin()?;
+    report(&admin, &admin.balance().map_err(Error::for_command_line)?, change)
 }

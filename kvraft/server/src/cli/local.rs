@@ -5,10 +5,11 @@ pub mod folders;
 
 use crate::admin::{self, Admin, finish};
 use crate::client::{Client, Info, number, role};
-use crate::groups::{choose_layout, print_plan};
+use crate::groups::print_plan;
 use crate::output::{print_line, warn};
 use folders::{DEFAULT_DATA, changed_list, is_free};
 use kvraft_server::access::Access;
+use kvraft_server::admin::{Error, choose_layout};
 use kvraft_server::serve::{Record, on_stop};
 use kvraft_store::group::{Membership, Plan};
 use runtime::internal::Identity;
@@ -191,7 +192,9 @@ fn join_all(
     let mut is_splitting = false;
     if groups.len() > 1 {
         let first = finish(admin.survey(groups[0], None))?;
-        admin.layout = choose_layout(&first, groups.concat(), &Access::default(), wants_whole)?;
+        let operator = admin::operator(&Access::default())?;
+        admin.layout = choose_layout(&first, &groups.concat(), &operator, wants_whole)
+            .map_err(Error::for_command_line)?;
         is_splitting = first.membership.is_none() && !wants_whole;
     }
     for group in &groups[1..] {

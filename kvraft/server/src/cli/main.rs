@@ -14,8 +14,6 @@ mod members;
 #[cfg(feature = "mimalloc")]
 mod memory;
 mod output;
-#[expect(clippy::disallowed_types, reason = "the commands that use it wait for real servers")]
-mod readiness;
 mod restore;
 mod spool;
 #[expect(clippy::disallowed_types, reason = "this command waits for real servers")]

@@ -50,6 +50,7 @@ mod sizes;
 mod slow_disks;
 mod start;
 mod status;
+mod store_admin;
 #[cfg(feature = "types")]
 mod thaws;
 #[cfg(feature = "types")]

@@ -91,7 +91,7 @@ impl Roster {
             _ if self.has_address(server) => false,
             Err(Failure::Removed) => true,
             Err(Failure::Silence(_)) => is_certain,
-            Err(Failure::Refusal(_)) => false,
+            Err(Failure::Refusal(_) | Failure::Denied { .. }) => false,
             // It may not have learned of its removal.
             Ok(info) => {
                 is_certain && self.members.iter().all(|it| number(info, "server_id") != Some(it.id))

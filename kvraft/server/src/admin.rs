@@ -1,0 +1,51 @@
+//! Changes which groups a store has, and where its slots and databases are.
+//!
+//! [`StoreAdmin`] does for a program what `kvraft join`, `leave`, `move` and `balance` do, and these
+//! commands call it. The example `sharded` runs a whole store in one program.
+//!
+//! Added in version 0.8.0.
+
+#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
+
+// Each module uses only the modules below it. The hidden ones are public for the program `kvraft`,
+// and can change in any version.
+//
+// | module | contents |
+// |---|---|
+// | `store_admin` | the interface: finds the store, and repeats a call until its timeout |
+// | `change` | what a change has asked for |
+// | `join`, `losses` | chooses the layout, and finds what clients would lose |
+// | `rest`, `readiness` | wait until slots have moved, and until all servers serve them |
+// | `links` | carries the requests of the groups' `Admin` |
+// | `one_store` | checks that addresses lead to one store |
+// | `operator` | the login, the deadline and the terminal |
+// | `client` | a connection to one server |
+
+mod change;
+#[doc(hidden)]
+pub mod client;
+mod join;
+#[doc(hidden)]
+pub mod links;
+mod losses;
+#[doc(hidden)]
+pub mod one_store;
+#[doc(hidden)]
+pub mod operator;
+#[doc(hidden)]
+pub mod readiness;
+#[doc(hidden)]
+pub mod rest;
+mod store_admin;
+
+pub use change::Change;
+pub use join::JoinOptions;
+#[doc(hidden)]
+pub use join::choose_layout;
+#[doc(inline)]
+pub use kvraft_groups::admin::{Error, ErrorKind};
+#[doc(inline)]
+pub use kvraft_store::group::{Group, GroupId, Layout, Plan, Standing};
+#[doc(inline)]
+pub use kvraft_store::slots::{SLOTS, Slot, slot_of, slot_of_database};
+pub use store_admin::StoreAdmin;
