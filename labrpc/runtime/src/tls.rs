@@ -344,7 +344,8 @@ pub(crate) fn explain(error: &Error) -> String {
         Error::InvalidCertificate(
             Invalid::NotValidForName | Invalid::NotValidForNameContext { .. },
         ) => "the certificate belongs to another server: each server needs the certificate that \
-              was made for its number, whatever the file's name".into(),
+              was made for its number, whatever the file's name"
+            .into(),
         Error::InconsistentKeys(_) => "the key doesn't belong to the certificate".into(),
         Error::AlertReceived(alert) => format!("the other side refuses our certificate: {alert:?}"),
         _ => error.to_string(),

@@ -15,6 +15,7 @@ mod clerk;
 mod clients;
 #[cfg(feature = "types")]
 mod databases;
+mod deleted_values;
 mod embedded;
 #[cfg(feature = "types")]
 mod eviction;
