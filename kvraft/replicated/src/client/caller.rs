@@ -39,6 +39,8 @@ pub struct Caller {
     calls: Calls,
     scripts: Scripts,
     pools: BTreeMap<Target, Pool>,
+    /// The pool that has last opened each link. It may have closed it since.
+    link_pools: BTreeMap<usize, Target>,
     /// Writes [without pins](lacks_pins) wait for a report that was requested at this time or
     /// later. A slot refuses them if their count is from before its move.
     needs_report_since: Instant,
@@ -61,6 +63,7 @@ impl Caller {
             calls: Calls::new(seed),
             scripts: Scripts::default(),
             pools: BTreeMap::new(),
+            link_pools: BTreeMap::new(),
             needs_report_since: now,
             busy_at: now,
         }
@@ -184,13 +187,13 @@ impl Caller {
     fn receive(&mut self, sockets: &mut dyn Sockets, now: Instant) {
         let mut touched = Vec::new();
         sockets.read(now, &mut |link, socket_event| {
-            for (target, pool) in &mut self.pools {
-                if let Some(connection) = pool.connections.get_mut(&link) {
-                    touched.push((*target, link));
-                    return connection.receive(socket_event, now);
-                }
-            }
-            if let Some(connection) = self.servers.connection(link) {
+            if let Some(target) = self.link_pools.get(&link)
+                && let Some(pool) = self.pools.get_mut(target)
+                && let Some(connection) = pool.connections.get_mut(&link)
+            {
+                touched.push((*target, link));
+                connection.receive(socket_event, now);
+            } else if let Some(connection) = self.servers.connection(link) {
                 connection.receive(socket_event, now);
             }
         });
@@ -298,7 +301,7 @@ impl Caller {
     /// Gives the queued calls to the best servers, and opens connections for those that are left.
     fn send(&mut self, sockets: &mut dyn Sockets, now: Instant) {
         let limit = self.settings.service.connections_per_group(self.pools.len());
-        for pool in self.pools.values_mut() {
+        for (target, pool) in &mut self.pools {
             if let Some(server) = pool.best(&self.servers, now) {
                 let since =
                     if lacks_pins(server) { self.needs_report_since } else { Instant::ZERO };
@@ -309,7 +312,8 @@ impl Caller {
                 }
                 if now >= server.paused_until {
                     for _ in 0..missing {
-                        pool.open(&server.address, &self.settings, sockets, now);
+                        let link = pool.open(&server.address, &self.settings, sockets, now);
+                        self.link_pools.insert(link, *target);
                     }
                 }
             }

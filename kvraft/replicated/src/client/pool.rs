@@ -139,9 +139,18 @@ impl Pool {
         calls.ready(self.target).min(limit - ready).saturating_sub(opening)
     }
 
-    pub fn open(&mut self, to: &str, settings: &Settings, sockets: &mut dyn Sockets, now: Instant) {
+    /// Opens a connection, and returns its link.
+    pub fn open(
+        &mut self,
+        to: &str,
+        settings: &Settings,
+        sockets: &mut dyn Sockets,
+        now: Instant,
+    ) -> usize {
         let connection = Connection::open(to, settings, sockets, now);
-        self.connections.insert(connection.link, connection);
+        let link = connection.link;
+        self.connections.insert(link, connection);
+        link
     }
 }
 

@@ -27,6 +27,18 @@ fn ask(clerk: &Clerk, command: &str) -> String {
 }
 
 #[test]
+fn certificates_for_a_server_without_tls_are_denied() {
+    let machine = Machine::new();
+    replicated::create_certificates(machine.path("tls"), 1).unwrap();
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    let error = clerk(&machine, &[1]).certificates(machine.path("tls")).connect().unwrap_err();
+    assert!(
+        error.kind() == ErrorKind::Denied && error.message().contains("doesn't use TLS"),
+        "{error}"
+    );
+}
+
+#[test]
 fn users_send_any_single_command() {
     let machine = Machine::new();
     std::fs::write(machine.path("users"), USERS).unwrap();
