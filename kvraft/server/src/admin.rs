@@ -1,7 +1,7 @@
 //! Changes which groups a store has, and where its slots and databases are.
 //!
-//! [`StoreAdmin`] does for a program what `kvraft join`, `leave`, `move` and `balance` do, and these
-//! commands call it. The example `sharded` runs a whole store in one program.
+//! [`StoreAdmin`] does for a program what `kvraft join`, `leave`, `move` and `balance` do, and
+//! these commands call it. The example `sharded` runs a whole store in one program.
 //!
 //! Added in version 0.8.0.
 

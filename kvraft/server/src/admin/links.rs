@@ -10,6 +10,10 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
+/// How long to wait for a server to apply its log, and how often to look.
+const LOG_LIMIT: Duration = Duration::from_secs(1);
+const LOG_PAUSE: Duration = Duration::from_millis(10);
+
 pub type Admin = admin::Admin<Links>;
 
 /// Links to servers, by their addresses. Each request blocks the thread.
@@ -29,12 +33,37 @@ impl Links {
     }
 
     fn open(&mut self, server: &str) -> Result<Client, Failure> {
-        let result = self.operator.connect(server).and_then(Client::into_link);
+        let result = self.operator.connect(server).and_then(|mut client| {
+            if self.operator.console.is_none() {
+                wait_for_log(&mut client)?;
+            }
+            client.into_link()
+        });
         if let Err(Failure::Denied { cause, .. }) = &result {
             self.denial = Some(format!("{server}: {cause}"));
         }
         result
     }
+}
+
+/// Waits until a server has a leader, and has applied the entries that it has now. A program may
+/// have just started it, and its survey would show an old plan, or a cluster without groups.
+fn wait_for_log(client: &mut Client) -> Result<(), Failure> {
+    let mut info = client.info()?;
+    if number(&info, "leader_id") == Some(0) {
+        return Err(Failure::Silence("it knows no leader".into()));
+    }
+    let [last, missing] =
+        ["last_index", "catch_up_entries"].map(|it| number(&info, it).unwrap_or(0));
+    let end = Instant::now() + LOG_LIMIT;
+    while number(&info, "applied_index").unwrap_or(0) < last.saturating_add(missing) {
+        if Instant::now() >= end {
+            return Err(Failure::Silence("it is still catching up with the log".into()));
+        }
+        std::thread::sleep(LOG_PAUSE);
+        info = client.info()?;
+    }
+    Ok(())
 }
 
 impl Transport for Links {

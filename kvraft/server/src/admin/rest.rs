@@ -49,7 +49,8 @@ pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, 
             let message = format!(
                 "no slot has moved for {} s. 'kvraft status' shows what is missing: a group may be \
                  down or full, a database may be written faster than it is copied, or a low \
-                 --speed makes a group pause after a large slot. The moves go on as soon as they can",
+                 --speed makes a group pause after a large slot. The moves go on as soon as they \
+                 can",
                 waited.as_secs()
             );
             return Err(Error::new(ErrorKind::StillMoving, message));

@@ -101,8 +101,8 @@ impl StoreAdmin {
         self
     }
 
-    /// Returns the latest plan that a group knows, or `None` if the cluster is on its own. Slots may
-    /// still be on their way to the groups that it names.
+    /// Returns the latest plan that a group knows, or `None` if the cluster is on its own. Slots
+    /// may still be on their way to the groups that it names.
     pub fn plan(&self) -> Result<Option<Plan>, Error> {
         self.run(self.timeout, |admin, store| {
             let plan =
@@ -130,8 +130,8 @@ impl StoreAdmin {
     }
 
     /// Lets the groups with these [numbers](super::Group::number) give their slots away, and leave.
-    /// Stop their servers only after [`wait`](Self::wait) has succeeded, and the clerks' timeout has
-    /// passed since.
+    /// Stop their servers only after [`wait`](Self::wait) has succeeded, and the clerks' timeout
+    /// has passed since.
     pub fn leave(&self, groups: &[u32]) -> Result<Change, Error> {
         self.change(|admin, store| {
             Ok((finish(admin.try_leave(&store.servers, groups))?, Goal::Left(groups.into())))

@@ -78,6 +78,25 @@ fn an_admin_moves_slots_and_outlives_the_group_that_it_was_given() {
     assert_eq!(machine.client(2).ask("GET bar"), "1");
 }
 
+/// A server that has just started knows only the plan in its snapshot, or none.
+#[test]
+fn an_admin_finds_the_latest_plan_after_a_restart() {
+    let (first, second) = (Machine::new(), Machine::new());
+    let start_all = || {
+        let start_one = |id| [&first, &second].map(|it| KillOnDrop(it.start(id, &[])));
+        [1, 2, 3].map(start_one)
+    };
+    let servers = start_all();
+    let options = JoinOptions::default();
+    let plan = join(&admin(&first), second.peers(), options).plan;
+    drop(servers);
+    let servers = start_all();
+    assert_eq!(admin(&first).plan(), Ok(Some(plan.clone())));
+    drop(servers);
+    let _servers = start_all();
+    assert_eq!(join(&admin(&first), second.peers(), options).plan, plan);
+}
+
 #[cfg(feature = "types")]
 #[test]
 fn a_join_protects_clients_as_the_command_does() {
