@@ -2,7 +2,9 @@
 //! take too long.
 
 use crate::dispatch::Cx;
+use crate::pace::{Pace, Stopwatch};
 use crate::protocol::{CallError, Server};
+use crate::throttle::{Refusal, Throttle};
 use kvraft_rsm::internal::check_value;
 use kvraft_rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
@@ -48,6 +50,9 @@ pub trait Callable<S: Service>: Frontend<Server<S>> {
         once: Option<(SessionId, Seq)>,
     ) -> Result<usize, CallError>;
 
+    /// Takes the calls that the gateway has recorded. They belong to the present step.
+    fn collect_calls(&mut self, server: &mut Server<S>);
+
     /// Stops waiting for an operation, which may still take effect.
     fn cancel_call(&mut self, server: &mut Server<S>, session: usize);
 
@@ -89,79 +94,88 @@ pub struct Calls<S: Service, C> {
     /// Whether the gateway ends calls that began promptly. It gives more time to long ones, and on
     /// a busy link.
     has_gateway_timeout: bool,
-    queue: VecDeque<Queued<S::Op, C>>,
-    /// Calls that join the queue when `blocks_new_calls` is false. Other calls pass them meanwhile.
-    blocked: VecDeque<Queued<S::Op, C>>,
-    /// Whether new calls are blocked until this is false again.
+    /// `None` if the service limits the work of a step by itself, as the store does.
+    pace: Option<Pace>,
+    /// The calls that pass the throttled ones, each with the time of its arrival.
+    queue: VecDeque<(Instant, Call<S::Op, C>)>,
+    throttle: Throttle<Call<S::Op, C>>,
+    /// Whether the throttled calls wait until this is false again.
     pub blocks_new_calls: bool,
     by_session: Vec<Option<UnderWay<C>>>,
     under_way: usize,
     /// Whether the first call of the queue [can't start](Callable::can_start).
     is_queue_stalled: bool,
+    /// The same for the first throttled call.
+    is_throttle_stalled: bool,
     /// When the calls under way were made, in order, with their sessions. Some have ended.
     timed: VecDeque<(Instant, usize)>,
     /// The results may depend on writes that aren't durable yet.
     pub finished: Vec<(C, CallResult<S::Reply>)>,
 }
 
-struct Queued<O, C> {
+struct Call<O, C> {
     op: O,
     once: Option<(SessionId, Seq)>,
     caller: C,
-    since: Instant,
+    is_throttled: bool,
 }
 
 struct UnderWay<C> {
     caller: C,
     since: Instant,
+    is_throttled: bool,
     /// What the program gets if no majority answers.
     no_answer: CallError,
 }
 
 impl<S: Service, C> Calls<S, C> {
     /// For a gateway that [leaves timeouts to its caller](Server::embed).
-    pub fn new(timeout: Duration) -> Self {
+    pub fn new(timeout: Duration, stopwatch: Stopwatch) -> Self {
         Self {
             timeout,
             has_gateway_timeout: false,
+            pace: Some(Pace::new(stopwatch)),
             queue: VecDeque::new(),
-            blocked: VecDeque::new(),
+            throttle: Throttle::new(timeout),
             blocks_new_calls: false,
             by_session: Vec::new(),
             under_way: 0,
             is_queue_stalled: false,
+            is_throttle_stalled: false,
             timed: VecDeque::new(),
             finished: Vec::new(),
         }
     }
 
     /// Creates an empty queue whose calls time out when the gateway gives up.
-    pub(crate) fn with_gateway_timeout() -> Self {
-        Self { has_gateway_timeout: true, ..Self::new(TIMEOUT) }
+    pub(crate) fn with_gateway_timeout(is_paced: bool) -> Self {
+        let calls = Self::new(TIMEOUT, Stopwatch::Real);
+        let pace = if is_paced { calls.pace } else { None };
+        Self { has_gateway_timeout: true, pace, ..calls }
     }
 
-    /// Queues an operation. `once` has the caller's own session and sequence number, if any.
+    /// Queues an operation that is cheap to apply. `once` has the caller's own session and sequence
+    /// number, if any.
     pub fn add(&mut self, op: S::Op, once: Option<(SessionId, Seq)>, caller: C, now: Instant) {
-        self.queue.push_back(Queued { op, once, caller, since: now });
+        self.queue.push_back((now, Call { op, once, caller, is_throttled: false }));
     }
 
-    /// Adds a call that doesn't begin while `blocks_new_calls` is set.
-    pub fn add_or_hold(
+    /// Queues an operation that may be slow. It waits for the throttle, and while
+    /// `blocks_new_calls` is set.
+    pub fn add_throttled(
         &mut self,
         op: S::Op,
         once: Option<(SessionId, Seq)>,
         caller: C,
         now: Instant,
     ) {
-        let queue = if self.blocks_new_calls { &mut self.blocked } else { &mut self.queue };
-        queue.push_back(Queued { op, once, caller, since: now });
+        if self.pace.is_none() {
+            return self.add(op, once, caller, now);
+        }
+        self.throttle.add(Call { op, once, caller, is_throttled: true }, now);
     }
 
-    fn has_released_calls(&self) -> bool {
-        !self.blocks_new_calls && !self.blocked.is_empty()
-    }
-
-    /// Starts and ends calls, and advances the clients.
+    /// Applies entries, starts and ends calls, and advances the clients.
     pub fn advance(
         &mut self,
         clients: &mut dyn Callable<S>,
@@ -169,15 +183,21 @@ impl<S: Service, C> Calls<S, C> {
         cx: &mut Cx<'_, S>,
         status: &Status,
     ) {
+        if let Some(pace) = &mut self.pace {
+            clients.collect_calls(server);
+            let load = pace.advance(server, cx);
+            let can_start = |it: &Call<_, _>| clients.can_start(server, &it.op, it.once.is_some());
+            self.is_throttle_stalled =
+                self.blocks_new_calls || !self.throttle.first().is_none_or(can_start);
+            let is_open = !self.is_throttle_stalled && server.leader().is_some();
+            self.throttle.update(is_open.then_some(load), cx.now);
+        }
         self.expire_queued(cx.now, self.time_in_queue());
         self.expire_under_way(clients, server, cx.now);
-        if self.has_released_calls() {
-            self.queue.append(&mut self.blocked);
-            self.queue.make_contiguous().sort_by_key(|it| it.since);
-        }
-        self.start(clients, server, cx);
+        self.start_queued(clients, server, cx);
+        self.start_throttled(clients, server, cx);
         clients.advance_with(server, cx, status, &mut |session, result| {
-            let UnderWay { caller, since, no_answer } = self.take(session);
+            let UnderWay { caller, since, no_answer, .. } = self.take(session, result.is_ok());
             let result = result.map_err(|why| match why {
                 NoAnswer::NoMajority => Failure::Local(no_answer),
                 why => Failure::Leader(why),
@@ -185,6 +205,16 @@ impl<S: Service, C> Calls<S, C> {
             self.finished.push((caller, result));
             since
         });
+        if let Some(pace) = &mut self.pace {
+            pace.end_step(server);
+        }
+    }
+
+    /// Notes that the answers of a turn leave, so that the next turn may apply entries.
+    pub fn end_turn(&mut self) {
+        if let Some(pace) = &mut self.pace {
+            pace.end_turn();
+        }
     }
 
     /// Returns how long a call may wait in the queue. Under overload, each call would otherwise
@@ -193,52 +223,104 @@ impl<S: Service, C> Calls<S, C> {
         if self.under_way > 0 { self.timeout / 2 } else { self.timeout }
     }
 
-    fn start(&mut self, clients: &mut dyn Callable<S>, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
-        let count = MAX_AT_ONCE.min(MAX_UNDER_WAY - self.under_way).min(self.queue.len());
-        let is_queue_stalled =
-            |it: &Queued<_, _>| !clients.can_start(server, &it.op, it.once.is_some());
-        let blocked = self.queue.iter().take(count).position(is_queue_stalled);
-        self.is_queue_stalled = blocked.is_some();
-        for Queued { op, once, caller, since } in self.queue.drain(..blocked.unwrap_or(count)) {
-            let no_answer = if S::is_read(&op) { CallError::NotDone } else { CallError::Unknown };
-            match clients.start_call(server, cx, op, once) {
-                Ok(session) => {
-                    if session >= self.by_session.len() {
-                        self.by_session.resize_with(session + 1, || None);
-                    }
-                    self.by_session[session] = Some(UnderWay { caller, since, no_answer });
-                    self.under_way += 1;
-                    if !self.has_gateway_timeout || cx.now > since + PROMPT {
-                        // A call that was held can be older than those under way.
-                        let place = self.timed.partition_point(|it| it.0 <= since);
-                        self.timed.insert(place, (since, session));
-                    }
+    /// Returns how many calls may begin in one step.
+    fn room(&self) -> usize {
+        MAX_AT_ONCE.min(MAX_UNDER_WAY - self.under_way)
+    }
+
+    fn start_queued(
+        &mut self,
+        clients: &mut dyn Callable<S>,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+    ) {
+        self.is_queue_stalled = false;
+        for _ in 0..self.room() {
+            let Some((since, call)) = self.queue.pop_front() else { break };
+            if !clients.can_start(server, &call.op, call.once.is_some()) {
+                self.is_queue_stalled = true;
+                self.queue.push_front((since, call));
+                break;
+            }
+            self.start(clients, server, cx, since, call);
+        }
+    }
+
+    fn start_throttled(
+        &mut self,
+        clients: &mut dyn Callable<S>,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+    ) {
+        for _ in 0..self.room().min(self.throttle.room()) {
+            let Some(Call { op, once, .. }) = self.throttle.first() else { break };
+            if !clients.can_start(server, op, once.is_some()) {
+                break;
+            }
+            let waits_for_level = S::needs(op) > server.server().disk_level();
+            let Some((since, call)) = self.throttle.begin(waits_for_level) else { break };
+            self.start(clients, server, cx, since, call);
+        }
+    }
+
+    fn start(
+        &mut self,
+        clients: &mut dyn Callable<S>,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        since: Instant,
+        Call { op, once, caller, is_throttled }: Call<S::Op, C>,
+    ) {
+        let no_answer = if S::is_read(&op) { CallError::NotDone } else { CallError::Unknown };
+        match clients.start_call(server, cx, op, once) {
+            Ok(session) => {
+                if session >= self.by_session.len() {
+                    self.by_session.resize_with(session + 1, || None);
                 }
-                Err(why) => self.finished.push((caller, Err(Failure::Local(why)))),
+                self.by_session[session] =
+                    Some(UnderWay { caller, since, is_throttled, no_answer });
+                self.under_way += 1;
+                if !self.has_gateway_timeout || cx.now > since + PROMPT {
+                    // A throttled call can be older than those under way.
+                    let place = self.timed.partition_point(|it| it.0 <= since);
+                    self.timed.insert(place, (since, session));
+                }
+            }
+            Err(why) => {
+                if is_throttled {
+                    self.throttle.on_end(false);
+                }
+                self.finished.push((caller, Err(Failure::Local(why))));
             }
         }
     }
 
-    fn take(&mut self, session: usize) -> UnderWay<C> {
+    fn take(&mut self, session: usize, has_answer: bool) -> UnderWay<C> {
         self.under_way -= 1;
-        self.by_session[session].take().expect("this call is under way")
+        let call = self.by_session[session].take().expect("this call is under way");
+        if call.is_throttled {
+            self.throttle.on_end(has_answer);
+        }
+        call
     }
 
-    /// Ends the calls that couldn't begin in time. Returns when the next one is due.
+    /// Ends the calls that can't begin in time. Returns when the next one is due.
     pub fn expire_queued(&mut self, now: Instant, limit: Duration) -> Option<Instant> {
-        for (queue, limit) in [(&mut self.queue, limit), (&mut self.blocked, self.timeout)] {
-            let late = queue.partition_point(|it| it.since + limit <= now);
-            for Queued { caller, .. } in queue.drain(..late) {
-                self.finished.push((caller, Err(Failure::Local(CallError::NotDone))));
-            }
+        let late = self.queue.partition_point(|(since, _)| *since + limit <= now);
+        for (_, Call { caller, .. }) in self.queue.drain(..late) {
+            self.finished.push((caller, Err(Failure::Local(CallError::NotDone))));
+        }
+        while let Some((Call { caller, .. }, refusal)) = self.throttle.next_refused(now) {
+            let why = if refusal == Refusal::Busy { CallError::Busy } else { CallError::NotDone };
+            self.finished.push((caller, Err(Failure::Local(why))));
         }
         self.next_expiry(limit)
     }
 
-    /// Returns when the next call that hasn't begun is late. `limit` is that of the queue.
+    /// Returns when to look at the calls that haven't begun. `limit` is that of the queue.
     fn next_expiry(&self, limit: Duration) -> Option<Instant> {
-        let blocked = self.blocked.front().map(|it| it.since + self.timeout);
-        self.queue.front().map(|it| it.since + limit).into_iter().chain(blocked).min()
+        let queued = self.queue.front().map(|(since, _)| *since + limit);
+        queued.into_iter().chain(self.throttle.next_wakeup()).min()
     }
 
     fn expire_under_way(
@@ -252,7 +334,7 @@ impl<S: Service, C> Calls<S, C> {
                 if now < since + self.timeout && !server.server().has_stopped() {
                     return;
                 }
-                let UnderWay { caller, no_answer, .. } = self.take(session);
+                let UnderWay { caller, no_answer, .. } = self.take(session, false);
                 // A store with groups may have sent it elsewhere.
                 let is_unsent = !self.has_gateway_timeout && server.is_unsent(session);
                 let why = if is_unsent { CallError::NotDone } else { no_answer };
@@ -263,27 +345,31 @@ impl<S: Service, C> Calls<S, C> {
         }
     }
 
-    /// Returns when a call must start or time out.
+    /// Returns when a call must start or time out, or an entry be applied.
     pub fn next_wakeup(&self) -> Option<Instant> {
-        let can_start =
-            !self.queue.is_empty() && self.under_way < MAX_UNDER_WAY && !self.is_queue_stalled;
-        if can_start || self.has_released_calls() {
+        let is_ready = !self.queue.is_empty() && !self.is_queue_stalled || self.throttle.room() > 0;
+        if is_ready && self.room() > 0 || self.pace.as_ref().is_some_and(Pace::has_backlog) {
             return Some(Instant::ZERO);
         }
         let queued = self.next_expiry(self.time_in_queue());
         self.timed.front().map(|it| it.0 + self.timeout).into_iter().chain(queued).min()
     }
 
-    /// Returns whether every call has its result.
+    /// Returns whether every call has its result, is under way, or can't begin.
     pub fn is_idle(&self) -> bool {
-        (self.queue.is_empty() || self.is_queue_stalled) && self.finished.is_empty()
+        (self.queue.is_empty() || self.is_queue_stalled)
+            && (self.throttle.first().is_none() || self.is_throttle_stalled)
+            && self.finished.is_empty()
     }
 
     /// Ends all calls, because the server ends.
     pub fn give_up(&mut self) {
-        self.queue.append(&mut self.blocked);
-        let under_way = self.by_session.drain(..).flatten().map(|it| (it.caller, it.no_answer));
-        let all = under_way.chain(self.queue.drain(..).map(|it| (it.caller, CallError::Stopped)));
-        self.finished.extend(all.map(|(caller, why)| (caller, Err(Failure::Local(why)))));
+        for UnderWay { caller, no_answer, .. } in self.by_session.drain(..).flatten() {
+            self.finished.push((caller, Err(Failure::Local(no_answer))));
+        }
+        let queued = self.queue.drain(..).map(|(_, call)| call);
+        for Call { caller, .. } in queued.chain(self.throttle.drain()) {
+            self.finished.push((caller, Err(Failure::Local(CallError::Stopped))));
+        }
     }
 }

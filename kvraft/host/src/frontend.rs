@@ -287,6 +287,10 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         Ok(session)
     }
 
+    fn collect_calls(&mut self, server: &mut Server<S>) {
+        self.take_calls_of(server);
+    }
+
     fn cancel_call(&mut self, server: &mut Server<S>, session: usize) {
         self.in_progress -= usize::from(self.dispatch.close(server, session));
         self.figures.unanswered += 1;

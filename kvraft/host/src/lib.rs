@@ -27,6 +27,8 @@
 //! | `program` | joins the clients of a server with its program |
 //! | `frontend` | connects the clients of a server with its gateway |
 //! | `calls`, `inbox`, `thread` | pass the calls of a program to its server |
+//! | `throttle` | keeps calls out of the log until the leader can apply them soon |
+//! | `pace` | applies the entries of a slow service in slices, and measures them |
 //! | `transfer` | transfers the leadership before a server stops |
 //! | `keepalive` | tells the other servers that this one is busy, not dead |
 //! | `warnings` | logs the troubles of a server |
@@ -75,6 +77,7 @@ pub mod metrics;
 mod monitoring;
 pub mod operator;
 mod options;
+mod pace;
 mod password;
 mod prepared;
 mod program;
@@ -82,6 +85,7 @@ mod protocol;
 mod running;
 mod sockets;
 pub mod thread;
+mod throttle;
 mod transfer;
 mod view;
 mod warnings;
@@ -94,6 +98,7 @@ pub use links::Links;
 pub use members::list_members;
 pub use monitoring::{Published, end_metrics, latest_metrics};
 pub use options::Options;
+pub use pace::Stopwatch;
 pub use password::{PasswordCheck, is_equal};
 pub use prepared::Prepared;
 pub use program::Program;

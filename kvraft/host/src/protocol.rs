@@ -266,8 +266,8 @@ impl HostInfo for NoHost {}
 #[non_exhaustive]
 pub enum CallError {
     /// Nothing was done, so the call can be repeated: no majority of the servers has answered a
-    /// read in time, the call has waited for too long behind others, or this server has no data
-    /// yet.
+    /// read in time, the call has waited for too long behind others, or this server has no data or
+    /// no leader.
     NotDone,
     /// No majority of the servers has answered in time. The write may have been done, or may still
     /// be done.
@@ -279,7 +279,8 @@ pub enum CallError {
     /// Nothing was done, because the store has several groups, and the keys of the command are in
     /// several slots.
     CrossSlot,
-    /// Nothing was done, because 100,000 calls, or 256 MiB of them, have no answer yet.
+    /// Nothing was done, because the call couldn't get its answer in time behind the others, or
+    /// because 100,000 calls, or 256 MiB of them, have no answer yet.
     Busy,
     /// Nothing was done, because the operation can't be decoded after it was encoded. The log has
     /// the decoder's error.

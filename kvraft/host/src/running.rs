@@ -91,17 +91,21 @@ where
     S::Reply: Send,
 {
     /// Starts a server. `protocol` runs on the server's thread, because what clients share is
-    /// usually not [`Send`].
+    /// usually not [`Send`]. `may_be_slow` is false for a service that limits the work of a step by
+    /// itself.
     pub fn start<C: Protocol<S>, F: FnMut() -> C + 'static, D: Dispatch<S>>(
         prepared: Prepared,
         service: S,
+        may_be_slow: bool,
         protocol: impl FnOnce() -> (F, D) + Send + 'static,
     ) -> Result<Self, HostError> {
         check_service(&service)?;
         let stopper = prepared.node.stopper();
         let inbox = Arc::new(Inbox::new(stopper.clone()));
-        let mut program =
-            ServiceProgram { inbox: Arc::clone(&inbox), calls: Calls::with_gateway_timeout() };
+        let mut program = ServiceProgram {
+            inbox: Arc::clone(&inbox),
+            calls: Calls::with_gateway_timeout(may_be_slow),
+        };
         let explain = prepared.wording.error;
         let run = move || prepared.run_in(Some(&mut program), service, protocol());
         Ok(Self { inbox, thread: ServerThread::start(stopper, explain, run, |_| {})? })
@@ -165,7 +169,11 @@ impl<S: Service> Program<S> for ServiceProgram<S> {
         status: &Status,
     ) {
         for Submission { op, caller, permit } in self.inbox.take() {
-            self.calls.add(op, None, (caller, permit), cx.now);
+            if S::is_read(&op) {
+                self.calls.add(op, None, (caller, permit), cx.now);
+            } else {
+                self.calls.add_throttled(op, None, (caller, permit), cx.now);
+            }
         }
         self.calls.advance(clients, server, cx, status);
     }
@@ -176,6 +184,7 @@ impl<S: Service> Program<S> for ServiceProgram<S> {
     }
 
     fn send_answers(&mut self) {
+        self.calls.end_turn();
         for ((caller, _), result) in self.calls.finished.drain(..) {
             caller.answer(result.map_err(|failure| match failure {
                 Failure::Local(error) => error,

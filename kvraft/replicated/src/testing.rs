@@ -8,6 +8,7 @@
 //!
 //! Feeds and the tasks of a program aren't simulated. Test them on a [`LocalCluster`].
 
+mod bursts;
 mod history;
 mod local;
 mod node;
@@ -28,7 +29,11 @@ use std::fmt::{self, Debug};
 use std::io::Write;
 use std::ops::Range;
 use std::rc::Rc;
-use version::{AnyVersion, Version};
+use std::time::Duration;
+use version::{AnyVersion, Next, Version};
+
+/// With a slower `apply`, a run would do too few operations during its faults.
+const MAX_APPLY_TIME: Duration = Duration::from_millis(100);
 
 /// A test of a machine.
 ///
@@ -43,6 +48,7 @@ use version::{AnyVersion, Version};
 /// - the invariants and checks hold on every server, after each change,
 /// - all servers have the same states and replies, also after they have loaded a snapshot,
 /// - each operation is done once, and operations and reads are linearizable,
+/// - a call of a [burst](Simulation::bursts) that says that nothing was done is never done,
 /// - and nothing panics, or gets stuck.
 ///
 /// ```
@@ -74,6 +80,7 @@ pub struct Simulation<M: Machine> {
     earlier: Vec<Rc<dyn AnyVersion>>,
     replaces_servers: bool,
     starts_upgraded: bool,
+    apply_time: Duration,
 }
 
 /// What has happened in the runs of all seeds. Assert on it to see that a test does enough.
@@ -94,6 +101,8 @@ pub struct Totals {
     pub replacements: u64,
     /// States that a server has compared with another server's, as real servers do.
     pub comparisons: u64,
+    /// Calls that were refused with [`Error::Busy`](crate::Error::Busy). Added in version 0.8.0.
+    pub busy: u64,
 }
 
 /// A machine whose states and replies can be compared and shown. Deriving these traits implements
@@ -120,11 +129,18 @@ impl<M: Testable> Simulation<M> {
         let version = Version {
             initial: Rc::new(initial),
             clients: Vec::new(),
+            bursts: Vec::new(),
             invariants: Vec::new(),
             checks: Vec::new(),
             upgrade_checks: Vec::new(),
         };
-        Self { version, earlier: Vec::new(), replaces_servers: false, starts_upgraded: false }
+        Self {
+            version,
+            earlier: Vec::new(),
+            replaces_servers: false,
+            starts_upgraded: false,
+            apply_time: Duration::ZERO,
+        }
     }
 
     /// Adds clients, each with its own clone of `next`. That gets the reply to the client's last
@@ -137,6 +153,40 @@ impl<M: Testable> Simulation<M> {
         for next in std::iter::repeat_n(next, count) {
             self.version.clients.push(Rc::new(move || Box::new(next.clone())));
         }
+        self
+    }
+
+    /// Adds bursts of this many calls at once, at one server or spread over all. `next` returns
+    /// the operation of each call, and no call is repeated. Added in version 0.8.0.
+    ///
+    /// A burst begins a few seconds after the one before has ended. One more follows the faults:
+    /// each of its calls must succeed or be refused, and the leader must stay.
+    pub fn bursts(
+        mut self,
+        calls: usize,
+        next: impl FnMut(&mut Rng) -> M::Op + Clone + 'static,
+    ) -> Self {
+        let make = move || -> Next<M> {
+            let mut next = next.clone();
+            Box::new(move |_, rng| next(rng))
+        };
+        self.version.bursts.push((calls, Rc::new(make)));
+        self
+    }
+
+    /// Lets each operation and each expiry take this long. The server does nothing else meanwhile.
+    /// In half of the runs, one server takes twice as long. By default, they take no time. Added in
+    /// version 0.8.0.
+    ///
+    /// # Panics
+    /// If the time exceeds 100 ms.
+    #[track_caller]
+    pub fn apply_time(mut self, time: Duration) -> Self {
+        assert!(
+            time <= MAX_APPLY_TIME,
+            "`apply_time` is {time:?}, but can be {MAX_APPLY_TIME:?} at most"
+        );
+        self.apply_time = time;
         self
     }
 
@@ -172,13 +222,14 @@ impl<M: Testable> Simulation<M> {
     /// reached. Its clients use the servers of that version, and of later ones. States of different
     /// versions are compared as real servers compare them.
     pub fn upgrade_to<N: Testable>(self, next: Simulation<N>) -> Simulation<N> {
-        let Test { mut versions, replaces_servers, starts_upgraded } = self.test();
+        let Test { mut versions, replaces_servers, starts_upgraded, apply_time } = self.test();
         versions.extend(next.earlier);
         Simulation {
             version: next.version,
             earlier: versions,
             replaces_servers: replaces_servers || next.replaces_servers,
             starts_upgraded: starts_upgraded || next.starts_upgraded,
+            apply_time: apply_time.max(next.apply_time),
         }
     }
 
@@ -226,6 +277,7 @@ impl<M: Testable> Simulation<M> {
             versions,
             replaces_servers: self.replaces_servers,
             starts_upgraded: self.starts_upgraded,
+            apply_time: self.apply_time,
         }
     }
 }
@@ -279,6 +331,7 @@ impl<M: Machine> Debug for Simulation<M> {
             .field("earlier_versions", &self.earlier.len())
             .field("replaces_servers", &self.replaces_servers)
             .field("starts_upgraded", &self.starts_upgraded)
+            .field("apply_time", &self.apply_time)
             .finish_non_exhaustive()
     }
 }

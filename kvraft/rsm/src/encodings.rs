@@ -82,6 +82,7 @@ impl Envelope {
             (Self::BUSY, ..) => f.write_str("Busy"),
             (Self::ROLL_CALL, ..) => f.write_str("RollCall"),
             (Self::WANTED, ..) => f.write_str("Wanted"),
+            (Self::LOAD, ..) => f.write_str("Load"),
             (Self::CAPACITY, Ok(bytes), _) => write!(f, "Capacity({bytes})"),
             (Self::CATCH_UP, _, Ok(notice)) => write!(f, "{notice:?}"),
             (Self::REPORT, ..) => write!(f, "ProgramReport({:?})", self.body),
@@ -131,7 +132,10 @@ impl PartMessage {
         match self {
             Self::Part { set: NOTICES, .. } => true,
             Self::Part { set: ENVELOPES, number, .. } => {
-                matches!(*number, Envelope::BUSY | Envelope::ROLL_CALL | Envelope::WANTED)
+                matches!(
+                    *number,
+                    Envelope::BUSY | Envelope::ROLL_CALL | Envelope::WANTED | Envelope::LOAD
+                )
             }
             _ => self
                 .control()

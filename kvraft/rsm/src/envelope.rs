@@ -93,6 +93,10 @@ impl Envelope {
     /// needs no level.
     pub const UNITS: u32 = 13;
 
+    /// A message in which a [paced](super::Gateway::pace) leader tells how long its entries take:
+    /// see `pace.rs` of `kvraft-host`. It needs no level.
+    pub const LOAD: u32 = 14;
+
     /// Encodes a body.
     pub fn new(kind: u32, body: &impl Serialize) -> Self {
         Self { kind, body: labgob::encode(body).into() }

@@ -78,8 +78,18 @@ pub(crate) enum Host {
     #[default]
     Clerks,
     Gateway,
-    /// A gateway that a program has [embedded](super::Gateway::embed).
+    /// A gateway whose driver [paces](super::Gateway::pace) it.
+    Paced,
+    /// A gateway that a program has [embedded](super::Gateway::embed). It is paced too.
     Program,
+}
+
+impl Host {
+    /// Returns whether the server applies entries only when its driver says so.
+    #[inline]
+    pub fn is_paced(self) -> bool {
+        matches!(self, Self::Paced | Self::Program)
+    }
 }
 
 /// A replica of a service, driven as a [`Process`].
@@ -158,7 +168,7 @@ pub struct Server<S: Service, R: Consensus> {
     stop_reason: Option<String>,
     #[serde(skip)]
     pub(super) host: Host,
-    /// The [reports](Envelope::REPORT) that the program hasn't taken yet, with their senders.
+    /// The messages for the driver that it hasn't taken yet, with their senders.
     #[serde(skip)]
     pub(super) reports: Vec<(NodeId, Envelope)>,
     #[serde(skip)]
@@ -316,7 +326,8 @@ impl<S: Service, R: Consensus> Process for Server<S, R> {
                     self.on_busy(cx.now);
                 }
                 PeerMessage::Envelope(envelope)
-                    if envelope.kind == Envelope::REPORT && self.host == Host::Program =>
+                    if envelope.kind == Envelope::REPORT && self.host == Host::Program
+                        || envelope.kind == Envelope::LOAD && self.host.is_paced() =>
                 {
                     self.reports.push((from, envelope));
                 }

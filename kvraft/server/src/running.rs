@@ -36,8 +36,12 @@ where
             let shared = shared_by_inspectors(password);
             (move || Inspector::new(&shared), Direct)
         };
-        let running =
-            kvraft_host::Running::start(arguments.prepare::<S, Inspector>()?, service, connect);
+        let running = kvraft_host::Running::start(
+            arguments.prepare::<S, Inspector>()?,
+            service,
+            true,
+            connect,
+        );
         running.map(Self).map_err(|error| explain(&error))
     }
 
@@ -51,9 +55,10 @@ where
         service: S,
         connect: impl FnMut() -> C + Send + 'static,
     ) -> Result<Self, String> {
-        let running = kvraft_host::Running::start(arguments.prepare::<S, C>()?, service, || {
-            (connect, Direct)
-        });
+        let running =
+            kvraft_host::Running::start(arguments.prepare::<S, C>()?, service, true, || {
+                (connect, Direct)
+            });
         running.map(Self).map_err(|error| explain(&error))
     }
 }
@@ -65,14 +70,15 @@ impl Running<Store> {
     /// As [`start`](Running::start).
     pub fn start_store(arguments: &Serve) -> Result<Self, String> {
         let (prepared, protocol, store) = arguments.prepare_store(false)?;
-        let running = kvraft_host::Running::start(prepared, store, protocol);
+        let running = kvraft_host::Running::start(prepared, store, false, protocol);
         running.map(Self).map_err(|error| explain(&error))
     }
 }
 
 impl<S: Service> Running<S> {
     /// Does an operation, and waits for its answer. A write has been stored by a majority of the
-    /// servers then.
+    /// servers then. If the service can't apply a write in time, because too many are before it,
+    /// the call fails with [`CallError::Busy`].
     ///
     /// # Errors
     /// If there is no answer. The operation may have been done nevertheless: see [`CallError`].

@@ -12,7 +12,7 @@ use kvraft_host::calls::TIMEOUT;
 use kvraft_host::data_dir::{JOURNAL, mark_for_machine};
 use kvraft_host::operator::backup::{fill_folder, fill_to_rejoin};
 use kvraft_host::operator::{BackupReport, OnLoss, save_cluster};
-use kvraft_host::{Options, Prepared};
+use kvraft_host::{Options, Prepared, Stopwatch};
 use runtime::internal::{Identity, log_as_library, try_fill_new_folder};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -146,6 +146,7 @@ impl<M: Machine> Builder<M> {
             timeout: self.timeout,
             stops_in_minority: self.stops_in_minority,
             time_of_day: UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64,
+            stopwatch: Stopwatch::Real,
         };
         Replica::start(prepared, service, settings, password, self.access)
     }

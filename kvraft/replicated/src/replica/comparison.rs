@@ -98,7 +98,7 @@ impl Comparison {
         wants_format_2: bool,
     ) {
         let mut has_news = false;
-        for (from, envelope) in server.take_reports() {
+        for (from, envelope) in server.take_reports(Envelope::REPORT) {
             if let Ok((report, _)) = labgob::decode_prefix(&envelope.body) {
                 self.on_report(from, report, used_initial_state(server), cx.now);
                 has_news = true;
@@ -232,14 +232,8 @@ impl Comparison {
             replies: own.replies.range(own.replies.len() - unsent..).copied().collect(),
         };
         let message = Envelope::new(Envelope::REPORT, &report).into_message();
-        let receivers = match replica.members() {
-            Some(members) => members.servers.iter().map(|it| it.id).collect(),
-            None => replica.other_voters().to_vec(),
-        };
-        for to in receivers {
-            if to != cx.me {
-                cx.send(to, Message::Part(message.clone()));
-            }
+        for to in replica.other_servers(cx.me) {
+            cx.send(to, Message::Part(message.clone()));
         }
     }
 

@@ -19,7 +19,8 @@ pub enum Error {
     /// This server hasn't reached a majority in time, or has no state yet. Or the leader's program
     /// lacks the operation's level.
     Unavailable,
-    /// 100,000 requests, or 256 MiB of them, wait at this server.
+    /// The cluster has more calls than it can apply, and this one couldn't get its reply in time.
+    /// Or 100,000 requests, or 256 MiB of them, wait at this server.
     Busy,
     /// The disks of a majority are full, or the log grows faster than snapshots shorten it.
     NoRoom,

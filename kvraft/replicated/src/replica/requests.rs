@@ -20,7 +20,7 @@ use super::status::Status;
 use kvraft_host::calls::{CallResult, Callable, Calls, Failure};
 use kvraft_host::dispatch::Cx;
 use kvraft_host::inbox::Permit;
-use kvraft_host::{CallError, Server, list_members};
+use kvraft_host::{CallError, Server, Stopwatch, list_members};
 use kvraft_rsm::{ClientId, NoAnswer, Once, Outcome, Seq, SessionId, Stamp};
 use labrpc::Instant;
 use raft::{Consensus, Index, Term};
@@ -130,6 +130,7 @@ pub struct Settings {
     pub stops_in_minority: bool,
     /// When the server has started, in microseconds since 1970.
     pub time_of_day: u64,
+    pub stopwatch: Stopwatch,
 }
 
 /// An entry that this server has appended as the leader of `term`. Once it is applied, so are all
@@ -168,7 +169,7 @@ pub struct Requests<M: Machine> {
 impl<M: Machine> Requests<M> {
     pub fn new(id: usize, settings: Settings) -> Self {
         Self {
-            calls: Calls::new(settings.timeout),
+            calls: Calls::new(settings.timeout, settings.stopwatch),
             reads: Reads::new(),
             unsent: Vec::new(),
             own_entry: OwnEntry::default(),
@@ -199,7 +200,11 @@ impl<M: Machine> Requests<M> {
                 Request::Operation { op, once, caller, permit } => {
                     let waiter =
                         Waiter::Operation { caller, has_id: once.is_some(), _permit: permit };
-                    self.calls.add_or_hold(op, once, waiter, now);
+                    if op.of_machine().is_some() {
+                        self.calls.add_throttled(op, once, waiter, now);
+                    } else {
+                        self.calls.add(op, once, waiter, now);
+                    }
                 }
                 Request::Read(read) => self.reads.add(read),
                 Request::Upgrade(read) => {
@@ -338,6 +343,7 @@ impl<M: Machine> Requests<M> {
 
     /// Sends the answers.
     pub fn send_answers(&mut self) {
+        self.calls.end_turn();
         for (caller, result) in self.unsent.drain(..) {
             caller.answer(result);
         }
@@ -379,6 +385,7 @@ fn reply_of(result: CallResult<Reply>, has_id: bool, has_ended: bool) -> Result<
         Ok(Outcome::Done(reply) | Outcome::Refused(reply)) => Ok(reply),
         Err(Failure::Local(CallError::NotDone)) if !has_ended => Err(Error::Unavailable),
         Err(Failure::Local(CallError::NotDone | CallError::Stopped)) => Err(Error::Stopped),
+        Err(Failure::Local(CallError::Busy)) => Err(Error::Busy),
         Err(Failure::Leader(NoAnswer::Forgotten)) if has_id => Err(Error::Forgotten),
         Err(_) => Err(Error::Unknown),
     }

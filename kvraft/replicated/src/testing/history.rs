@@ -7,6 +7,7 @@ use super::value::{
     Value, describe_difference, is_same_reply, is_same_state, is_same_version, short,
 };
 use super::version::{Call, Change};
+use crate::Error;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::time::Duration;
@@ -35,6 +36,8 @@ impl fmt::Display for dyn Change {
 pub struct History {
     changes: BTreeMap<(u64, Cause), Box<dyn Change>>,
     index_of_call: BTreeMap<u64, u64>,
+    /// The calls whose callers were told that nothing was done, with their errors.
+    forbidden: BTreeMap<u64, Error>,
     pub expiries: u64,
 }
 
@@ -59,6 +62,11 @@ impl History {
             && let Some(first) = self.index_of_call.insert(call.number, change.at().index)
         {
             return Err(format!("an operation is done twice\nfirst at entry {first}"));
+        }
+        if let Some(call) = change.call()
+            && let Some(error) = self.forbidden.get(&call.number)
+        {
+            return Err(done_although_refused(change.at().index, error));
         }
         if change.cause() == Cause::Expiry
             && let Some(deadline) = change.deadline().filter(|it| *it < change.at().now)
@@ -88,9 +96,20 @@ impl History {
         self.changes.values().next_back().map(|it| &**it)
     }
 
-    /// Checks the reply that a client has got. Returns the index of its operation.
-    pub fn check_reply(&self, call: u64, got: &dyn Value) -> Result<u64, String> {
+    /// Checks that a call isn't done, now or later.
+    pub fn forbid(&mut self, call: u64, error: Error) -> Result<(), String> {
+        if let Some(index) = self.index_of_call.get(&call) {
+            return Err(done_although_refused(*index, &error));
+        }
+        self.forbidden.insert(call, error);
+        Ok(())
+    }
+
+    /// Checks the reply to a call that began after a client had seen the entry `seen_before`.
+    /// Returns the index of its operation.
+    pub fn check_reply(&self, call: u64, got: &dyn Value, seen_before: u64) -> Result<u64, String> {
         let index = *self.index_of_call.get(&call).ok_or("a call is answered, but not done")?;
+        check_order(index, seen_before + 1)?;
         let change = &self.changes[&(index, Cause::Operation)];
         let made = change.call().expect("an operation has a call").reply;
         if is_same_reply(made, got) {
@@ -116,6 +135,22 @@ impl History {
         }
         why
     }
+}
+
+/// Checks that a client that sees the entry `index` doesn't see the past.
+pub fn check_order(index: u64, least: u64) -> Result<(), String> {
+    if index < least {
+        return Err(format!(
+            "not linearizable\na client sees entry {index}, but must see {least} or a later one"
+        ));
+    }
+    Ok(())
+}
+
+fn done_although_refused(index: u64, error: &Error) -> String {
+    format!(
+        "an operation is done, although its call says that nothing was\nentry {index} has got {error:?}"
+    )
 }
 
 /// Compares what two servers have made of one entry.

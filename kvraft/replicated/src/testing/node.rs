@@ -12,7 +12,7 @@ use crate::replica::service::MachineService;
 use crate::{Builder, Error, Pending, RequestId, Status};
 use kvraft_host::calls::TIMEOUT;
 use kvraft_host::inbox::Permit;
-use kvraft_host::{Figures, GatewayFrontend, Published, Server};
+use kvraft_host::{Figures, GatewayFrontend, Published, Server, Stopwatch};
 use kvraft_rsm::internal::{ChangeOutcome, ChangeRequest};
 use kvraft_rsm::recorded::Setup;
 use kvraft_rsm::{NoAnswer, OnceOp};
@@ -28,6 +28,9 @@ pub const SERVERS: u16 = 3;
 /// Short, so that small tables have several parts.
 const PART_BYTES: usize = 1 << 10;
 
+/// Short, so that a run has many snapshots.
+pub const LOG_LIMIT: u64 = 2_000;
+
 /// The same for all machines.
 pub type Message = kvraft_rsm::Message<raft::Message, OnceOp<Op>, Result<Reply, NoAnswer>>;
 
@@ -38,6 +41,9 @@ pub type AnyCall = Box<dyn FnMut() -> Poll<Result<Box<dyn Value>, Error>>>;
 
 pub trait AnyServer: Process<Message = Message> {
     fn call(&mut self, cx: &mut Cx<'_>, op: Op, id: RequestId) -> AnyCall;
+
+    /// Begins calls without request ids.
+    fn call_all(&mut self, cx: &mut Cx<'_>, ops: Vec<Op>) -> Vec<AnyCall>;
 
     /// Reads the index of the last change.
     fn read(&mut self, cx: &mut Cx<'_>, kind: ReadKind) -> Pending<u64>;
@@ -64,6 +70,18 @@ pub struct SimulatedServer<M: Testable> {
     server: Server<MachineService<Observed<M>>>,
     clients: GatewayFrontend<Port<Observed<M>>>,
     requests: RefCell<Requests<Observed<M>>>,
+    apply_time: Duration,
+    /// Until when the changes of the last step occupy the server.
+    busy_until: Option<Instant>,
+    /// What has arrived meanwhile.
+    inputs: Vec<Input>,
+}
+
+enum Input {
+    Message(NodeId, Message),
+    Lost(NodeId),
+    Synced,
+    Wakeup,
 }
 
 impl<M: Testable> SimulatedServer<M> {
@@ -71,17 +89,26 @@ impl<M: Testable> SimulatedServer<M> {
         cx: &mut Cx<'_>,
         service: MachineService<Observed<M>>,
         version: Rc<Version<M>>,
+        apply_time: Duration,
+        log_limit: u64,
     ) -> Self {
         let id = cx.me.index() + 1;
-        // Short times and a short log, so that a run has many elections, timeouts and snapshots.
-        let builder =
-            Builder::<M>::new(id, Vec::new()).election_timeout(Duration::from_millis(200));
-        let mut config = builder.log_limit(2_000).options.config();
+        // Short times, so that a run has many elections and timeouts. A slow machine needs longer
+        // ones, as it would on real servers.
+        let election_timeout = Duration::from_millis(200).max(10 * apply_time);
+        let timeout = (TIMEOUT / 5).max(100 * apply_time);
+        let builder = Builder::<M>::new(id, Vec::new()).election_timeout(election_timeout);
+        let mut config = builder.log_limit(log_limit).options.config();
         config.part_bytes = Some(PART_BYTES);
         let setup = Setup::of::<MachineService<Observed<M>>>(SERVERS, config, 0);
         let mut server = setup.boot(cx, service);
         server.embed();
-        let settings = Settings { timeout: TIMEOUT / 5, stops_in_minority: false, time_of_day: 0 };
+        let settings = Settings {
+            timeout,
+            stops_in_minority: false,
+            time_of_day: 0,
+            stopwatch: Stopwatch::Simulated(apply_time),
+        };
         Self {
             version,
             server,
@@ -90,13 +117,40 @@ impl<M: Testable> SimulatedServer<M> {
                 Figures::new(0, Published::default()),
             ),
             requests: RefCell::new(Requests::new(id, settings)),
+            apply_time,
+            busy_until: None,
+            inputs: Vec::new(),
         }
     }
 
-    fn advance(&mut self, cx: &mut Cx<'_>, request: Option<Request<Observed<M>>>) {
+    /// Handles all inputs, unless the server is busy.
+    fn step(&mut self, cx: &mut Cx<'_>, input: Option<Input>) {
+        self.inputs.extend(input);
+        if self.busy_until.is_some_and(|at| cx.now < at) {
+            return;
+        }
+        let changes = self.changes();
+        if self.busy_until.is_some() {
+            self.requests.get_mut().send_answers();
+        }
+        for input in std::mem::take(&mut self.inputs) {
+            match input {
+                Input::Message(from, message) => self.server.on_message(cx, from, message),
+                Input::Lost(peer) => self.server.on_lost(cx, peer),
+                Input::Synced => self.server.on_synced(cx),
+                Input::Wakeup => self.server.on_wakeup(cx),
+            }
+        }
         let requests = self.requests.get_mut();
-        requests.add(request, cx.now);
+        requests.add(None, cx.now);
         requests.advance(&mut self.clients, &mut self.server, cx, &runtime::Status::default());
+        let time = self.apply_time * self.changes().saturating_sub(changes) as u32;
+        self.busy_until = (!time.is_zero()).then(|| cx.now + time);
+    }
+
+    /// Returns how many changes of the machine haven't been taken.
+    fn changes(&self) -> usize {
+        self.server.server().service().service().machine.changes.borrow().len()
     }
 
     fn begin<T>(
@@ -104,15 +158,30 @@ impl<M: Testable> SimulatedServer<M> {
         cx: &mut Cx<'_>,
         (request, pending): (Request<Observed<M>>, Pending<T>),
     ) -> Pending<T> {
-        self.advance(cx, Some(request));
+        self.requests.get_mut().add([request], cx.now);
+        self.step(cx, None);
         pending
     }
 }
 
+fn any_call<T: Value + 'static>(mut pending: Pending<T>) -> AnyCall {
+    Box::new(move || poll(&mut pending).map_ok(|reply| Box::new(reply) as Box<dyn Value>))
+}
+
 impl<M: Testable> AnyServer for SimulatedServer<M> {
     fn call(&mut self, cx: &mut Cx<'_>, op: Op, id: RequestId) -> AnyCall {
-        let mut pending = self.begin(cx, Request::call(op, Some(id), Permit::default()));
-        Box::new(move || poll(&mut pending).map_ok(|reply| Box::new(reply) as Box<dyn Value>))
+        any_call(self.begin(cx, Request::call(op, Some(id), Permit::default())))
+    }
+
+    fn call_all(&mut self, cx: &mut Cx<'_>, ops: Vec<Op>) -> Vec<AnyCall> {
+        let mut calls = Vec::new();
+        for op in ops {
+            let (request, pending) = Request::call(op, None, Permit::default());
+            self.requests.get_mut().add([request], cx.now);
+            calls.push(any_call(pending));
+        }
+        self.step(cx, None);
+        calls
     }
 
     fn read(&mut self, cx: &mut Cx<'_>, kind: ReadKind) -> Pending<u64> {
@@ -147,7 +216,9 @@ impl<M: Testable> AnyServer for SimulatedServer<M> {
     }
 
     fn send_answers(&self) {
-        self.requests.borrow_mut().send_answers();
+        if self.busy_until.is_none() {
+            self.requests.borrow_mut().send_answers();
+        }
     }
 
     fn status(&self) -> Status {
@@ -163,22 +234,20 @@ impl<M: Testable> Process for SimulatedServer<M> {
     type Message = Message;
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
-        self.server.on_message(cx, from, message);
-        self.advance(cx, None);
+        self.step(cx, Some(Input::Message(from, message)));
     }
 
     fn on_wakeup(&mut self, cx: &mut Cx<'_>) {
-        self.server.on_wakeup(cx);
-        self.advance(cx, None);
+        self.step(cx, Some(Input::Wakeup));
     }
 
     fn on_lost(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
-        self.server.on_lost(cx, peer);
-        self.advance(cx, None);
+        self.step(cx, Some(Input::Lost(peer)));
     }
 
     fn next_wakeup(&self) -> Option<Instant> {
-        self.server.next_wakeup().into_iter().chain(self.requests.borrow().next_wakeup()).min()
+        let requests = self.requests.borrow().next_wakeup();
+        self.busy_until.or(self.server.next_wakeup().into_iter().chain(requests).min())
     }
 
     fn steps_during_sync(&self) -> bool {
@@ -190,8 +259,7 @@ impl<M: Testable> Process for SimulatedServer<M> {
     }
 
     fn on_synced(&mut self, cx: &mut Cx<'_>) {
-        self.server.on_synced(cx);
-        self.advance(cx, None);
+        self.step(cx, Some(Input::Synced));
     }
 }
 
@@ -242,5 +310,7 @@ pub fn poll<T>(pending: &mut Pending<T>) -> Poll<Result<T, Error>> {
     Pin::new(pending).poll(&mut task::Context::from_waker(Waker::noop()))
 }
 
+#[cfg(test)]
+mod overload_tests;
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 
 use super::Totals;
 use super::node::{AnyServer, Cx, Node, SERVERS};
-use super::version::AnyVersion;
+use super::run::Test;
 use kvraft_rsm::internal::{ChangeOutcome, ChangeRequest};
 use labrpc::{NodeId, Rng, SimTime, World};
 use std::cell::Cell;
@@ -49,7 +49,9 @@ pub struct Operator {
 
 impl Operator {
     /// Adds the computers to a world, and plans what happens to them.
-    pub fn new(world: &mut World<Node>, versions: &[Rc<dyn AnyVersion>], replaces: bool) -> Self {
+    pub fn new(world: &mut World<Node>, test: &Test) -> Self {
+        let (versions, replaces) = (&test.versions, test.replaces_servers);
+        let slower = Rng::stream(world.seed(), [4, 1, 0]).below(2 * u64::from(SERVERS)) as u16;
         let mut rng = Rng::stream(world.seed(), [4, 0, 0]);
         // Programs may raise the level at each start, or leave that to their operator.
         let upgrades_at_start = rng.chance(1, 2);
@@ -57,9 +59,11 @@ impl Operator {
         for number in 0..SERVERS + u16::from(replaces) {
             let version = Rc::new(Cell::new((number < SERVERS).then_some(0)));
             installed.push(Rc::clone(&version));
-            let versions = versions.to_vec();
+            let versions = versions.clone();
+            let apply_time = if number == slower { 2 * test.apply_time } else { test.apply_time };
             world.add(move |cx| {
-                let mut server = version.get().map(|it: usize| Rc::clone(&versions[it]).boot(cx));
+                let mut server =
+                    version.get().map(|it: usize| Rc::clone(&versions[it]).boot(cx, apply_time));
                 if upgrades_at_start && let Some(server) = &mut server {
                     drop(server.upgrade(cx));
                 }
@@ -78,6 +82,11 @@ impl Operator {
 
     pub fn version_of(&self, server: NodeId) -> Option<usize> {
         self.installed[server.index()].get()
+    }
+
+    /// Returns the version of each computer.
+    pub fn versions(&self) -> Vec<Option<usize>> {
+        self.installed.iter().map(|it| it.get()).collect()
     }
 
     pub fn is_done(&self) -> bool {

@@ -5,14 +5,15 @@
 //! search, and no model of time.
 
 use super::Totals;
-use super::history::History;
+use super::bursts::{Bursts, Outcomes, Source};
+use super::history::{History, check_order};
 use super::node::{AnyCall, Node, SERVERS, poll};
 use super::operator::{Operator, poke, server_of};
 use super::value::{Value, describe_difference, is_same_state};
 use super::version::{AnyClient, AnyVersion};
 use crate::replica::ops::Op;
 use crate::replica::reads::ReadKind;
-use crate::{Error, Pending, RequestId};
+use crate::{Error, Pending, RequestId, Status};
 use kvraft_rsm::internal::panic_text;
 use labrpc::{FaultKind, FaultSchedule, Network, NodeId, Plan, Rng, SimTime, Trace, World};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -25,12 +26,16 @@ const MAX_REST: Duration = Duration::from_secs(600);
 const RECOVERY: Duration = Duration::from_secs(120);
 const OPS_AFTER_FAULTS: u64 = 30;
 
+/// For how long all servers must have the same leader before the last burst.
+const CALM: Duration = Duration::from_secs(1);
+
 /// What all runs of a simulation have in common.
 pub struct Test {
     /// From the first to the last.
     pub versions: Vec<Rc<dyn AnyVersion>>,
     pub replaces_servers: bool,
     pub starts_upgraded: bool,
+    pub apply_time: Duration,
 }
 
 /// Why a run has failed.
@@ -131,6 +136,7 @@ enum Stage {
 struct Run<'a> {
     operator: Operator,
     clients: Vec<Client>,
+    bursts: Bursts,
     may_begin: bool,
     history: &'a mut History,
     calls: u64,
@@ -148,8 +154,11 @@ impl<'a> Run<'a> {
         history: &'a mut History,
         totals: &'a mut Totals,
     ) -> Self {
-        let mut clients = Vec::new();
+        let (mut clients, mut sources) = (Vec::new(), Vec::new());
         for (version, of_version) in test.versions.iter().enumerate() {
+            for (calls, next) in of_version.bursts() {
+                sources.push(Source { version, calls, next });
+            }
             for next in of_version.clients() {
                 clients.push(Client {
                     next,
@@ -163,8 +172,9 @@ impl<'a> Run<'a> {
             }
         }
         Self {
-            operator: Operator::new(world, &test.versions, test.replaces_servers),
+            operator: Operator::new(world, test),
             clients,
+            bursts: Bursts::new(sources, world.seed()),
             may_begin: false,
             history,
             calls: 0,
@@ -182,7 +192,12 @@ impl<'a> Run<'a> {
         self.wait(world, RECOVERY, "a server isn't replaced", |run| run.operator.is_done())?;
         self.raise_level(world)?;
         let rests = |it: &Client| it.call.is_none() && matches!(it.stage, Stage::Rests { .. });
-        self.wait(world, RECOVERY, "a client gets no answer", |run| run.clients.iter().all(rests))?;
+        self.wait(world, RECOVERY, "a client gets no answer", |run| {
+            run.clients.iter().all(rests) && run.bursts.is_over()
+        })?;
+        if self.bursts.has_sources() {
+            self.check_calm_burst(world)?;
+        }
         if let Some(left) = self.history.time_left().filter(|it| *it <= MAX_REST) {
             let before = self.history.expiries;
             self.wait(world, left + RECOVERY, "a deadline doesn't come", |run| {
@@ -194,6 +209,32 @@ impl<'a> Run<'a> {
         self.wait(world, RECOVERY, "too few operations are done", |run| {
             run.totals.operations >= enough
         })
+    }
+
+    /// Checks that a cluster without faults serves the first calls of a burst, and refuses the
+    /// others.
+    fn check_calm_burst(&mut self, world: &mut World<Node>) -> Result<(), String> {
+        let end = world.now() + RECOVERY;
+        let mut calm_since = world.now();
+        while world.now() < calm_since + CALM {
+            self.step(world, end, "the servers don't agree on a leader")?;
+            if common_term(world).is_none() {
+                calm_since = world.now();
+            }
+        }
+        let term = common_term(world);
+        self.bursts.begin(world, &self.operator.versions(), self.seen)?;
+        self.wait(world, RECOVERY, "a burst doesn't end", |run| run.bursts.is_over())?;
+        let Outcomes { done, refused, unknown } = self.bursts.outcomes;
+        let has_election = common_term(world) != term;
+        if unknown > 0 || done == 0 && refused > 0 || has_election {
+            let leader = if has_election { "has changed" } else { "has stayed" };
+            return Err(format!(
+                "a burst overwhelms a cluster without faults\n{done} calls are done, {refused} are \
+                 refused, and {unknown} have an unknown outcome. The leader {leader}"
+            ));
+        }
+        Ok(())
     }
 
     /// Calls `upgrade` at any server, and waits until the level is raised.
@@ -242,6 +283,11 @@ impl<'a> Run<'a> {
             self.check_server(world, id)?;
         }
         self.operator.advance(world, self.totals)?;
+        self.seen = self.seen.max(self.bursts.poll(world, self.history, self.totals)?);
+        let is_due = (self.bursts.next_at..END_OF_FAULTS).contains(&world.now());
+        if is_due && self.may_begin && self.bursts.has_sources() && self.bursts.is_over() {
+            self.bursts.begin(world, &self.operator.versions(), self.seen)?;
+        }
         let mut clients = std::mem::take(&mut self.clients);
         let result = clients.iter_mut().try_for_each(|client| self.advance(client, world));
         self.clients = clients;
@@ -285,7 +331,10 @@ impl<'a> Run<'a> {
             }
             Stage::Reads(pending) => match poll(pending) {
                 Poll::Pending => return Ok(()),
-                Poll::Ready(Ok(index)) => self.see(index, client.seen_before)?,
+                Poll::Ready(Ok(index)) => {
+                    check_order(index, client.seen_before)?;
+                    self.seen = self.seen.max(index);
+                }
                 Poll::Ready(Err(_)) => {}
             },
             Stage::GetsId(pending) => match poll(pending) {
@@ -301,14 +350,18 @@ impl<'a> Run<'a> {
                 Poll::Pending => return Ok(()),
                 Poll::Ready(Ok(reply)) => {
                     let (call, ..) = client.call.take().expect("a call is under way");
-                    self.see(self.history.check_reply(call, &*reply)?, client.seen_before + 1)?;
+                    let index = self.history.check_reply(call, &*reply, client.seen_before)?;
+                    self.seen = self.seen.max(index);
                     self.totals.operations += 1;
                     client.last = Some(reply);
                     let longest = if client.rng.chance(1, 40) { 3_000 } else { 30 };
                     pause = Duration::from_millis(client.rng.below(longest));
                 }
                 Poll::Ready(Err(Error::Unknown)) => self.totals.repeats += 1,
-                Poll::Ready(Err(Error::Unavailable | Error::NoRoom | Error::Stopped)) => {
+                Poll::Ready(Err(
+                    why @ (Error::Busy | Error::Unavailable | Error::NoRoom | Error::Stopped),
+                )) => {
+                    self.totals.busy += u64::from(why == Error::Busy);
                     pause = Duration::from_millis(20);
                 }
                 Poll::Ready(Err(why)) => return Err(format!("a call fails\n{why}")),
@@ -340,14 +393,12 @@ impl<'a> Run<'a> {
             };
         });
     }
+}
 
-    fn see(&mut self, index: u64, least: u64) -> Result<(), String> {
-        if index < least {
-            return Err(format!(
-                "not linearizable\na client sees entry {index}, but must see {least} or a later one"
-            ));
-        }
-        self.seen = self.seen.max(index);
-        Ok(())
-    }
+/// Returns the term in which all servers follow one leader, which has applied the earlier terms.
+fn common_term(world: &World<Node>) -> Option<u64> {
+    let all: Vec<_> = world.ids().filter_map(|id| Some(server_of(world, id)?.status())).collect();
+    let leader = all.iter().find(|it| it.leading_term.is_some())?;
+    let follows = |it: &Status| it.term == leader.term && it.leader == Some(leader.id);
+    all.iter().all(follows).then_some(leader.term)
 }

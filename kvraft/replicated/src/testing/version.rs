@@ -4,7 +4,7 @@
 //! The first line of an error names its kind, and is the same in all runs that fail in this way.
 
 use super::Testable;
-use super::node::{AnyServer, Cx, SimulatedServer};
+use super::node::{AnyServer, Cx, LOG_LIMIT, SimulatedServer};
 use super::observed::{Cause, Noted, NotedCall, Observed};
 use super::value::{Value, describe_difference, short};
 use crate::At;
@@ -24,6 +24,8 @@ const ROWS_PER_CHANGE: usize = 32;
 pub type Next<M> =
     Box<dyn FnMut(Option<&<M as crate::Machine>::Reply>, &mut Rng) -> <M as crate::Machine>::Op>;
 
+type MakeNext<M> = Rc<dyn Fn() -> Next<M>>;
+
 type Invariant<M> = Rc<dyn Fn(&M) -> bool>;
 
 type Check<M> =
@@ -34,7 +36,9 @@ type UpgradeCheck<M> = Rc<dyn Fn(&M, &M) -> bool>;
 pub struct Version<M: crate::Machine> {
     /// Takes the number of a server, from 1.
     pub initial: Rc<dyn Fn(usize) -> M>,
-    pub clients: Vec<Rc<dyn Fn() -> Next<M>>>,
+    pub clients: Vec<MakeNext<M>>,
+    /// Each with its number of calls.
+    pub bursts: Vec<(usize, MakeNext<M>)>,
     pub invariants: Vec<(String, Invariant<M>)>,
     pub checks: Vec<(String, Check<M>)>,
     pub upgrade_checks: Vec<(String, UpgradeCheck<M>)>,
@@ -45,6 +49,7 @@ impl<M: crate::Machine> Clone for Version<M> {
         Self {
             initial: Rc::clone(&self.initial),
             clients: self.clients.clone(),
+            bursts: self.bursts.clone(),
             invariants: self.invariants.clone(),
             checks: self.checks.clone(),
             upgrade_checks: self.upgrade_checks.clone(),
@@ -59,9 +64,12 @@ pub trait AnyVersion {
     /// Returns the initial state of a server, after checking it.
     fn initial_state(&self, id: usize) -> Result<Box<dyn Value>, String>;
 
-    fn boot(self: Rc<Self>, cx: &mut Cx<'_>) -> Box<dyn AnyServer>;
+    fn boot(self: Rc<Self>, cx: &mut Cx<'_>, apply_time: Duration) -> Box<dyn AnyServer>;
 
     fn clients(&self) -> Vec<AnyClient>;
+
+    /// Returns the number of calls and the source of the operations, for each kind of burst.
+    fn bursts(&self) -> Vec<(usize, AnyClient)>;
 }
 
 impl<M: Testable> Version<M> {
@@ -82,21 +90,26 @@ impl<M: Testable> AnyVersion for Version<M> {
         Ok(Box::new(MachineService::new(state)?.machine))
     }
 
-    fn boot(self: Rc<Self>, cx: &mut Cx<'_>) -> Box<dyn AnyServer> {
+    fn boot(self: Rc<Self>, cx: &mut Cx<'_>, apply_time: Duration) -> Box<dyn AnyServer> {
         let initial = Observed::new((self.initial)(cx.me.index() + 1));
         let service = MachineService::new(initial).expect("the initial state is checked");
-        Box::new(SimulatedServer::boot(cx, service, self))
+        Box::new(SimulatedServer::boot(cx, service, self, apply_time, LOG_LIMIT))
     }
 
     fn clients(&self) -> Vec<AnyClient> {
-        let client = |mut next: Next<M>| -> AnyClient {
-            Box::new(move |call, last, rng| {
-                let last = last.and_then(as_reply::<M>);
-                encode_call::<M>(&(call, next(last.as_ref(), rng)))
-            })
-        };
-        self.clients.iter().map(|make| client(make())).collect()
+        self.clients.iter().map(|make| any_client::<M>(make())).collect()
     }
+
+    fn bursts(&self) -> Vec<(usize, AnyClient)> {
+        self.bursts.iter().map(|(calls, make)| (*calls, any_client::<M>(make()))).collect()
+    }
+}
+
+fn any_client<M: Testable>(mut next: Next<M>) -> AnyClient {
+    Box::new(move |call, last, rng| {
+        let last = last.and_then(as_reply::<M>);
+        encode_call::<M>(&(call, next(last.as_ref(), rng)))
+    })
 }
 
 /// Returns a reply of any version for a client of the version `M`. A later level may have replies

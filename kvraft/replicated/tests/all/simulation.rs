@@ -28,6 +28,28 @@ fn a_machine_with_deadlines_passes() {
 }
 
 #[test]
+fn a_slow_machine_serves_a_part_of_each_burst() {
+    let test = correct().apply_time(Duration::from_millis(10)).bursts(300, |_| Op::Count);
+    let totals = test.run(0..1);
+    assert!(totals.busy > 300 && totals.operations > 300, "{totals:?}");
+    assert_eq!(test.run(0..1), totals);
+}
+
+#[test]
+#[ignore = "long"]
+fn machines_of_any_speed_outlast_bursts() {
+    for (micros, calls) in [(0, 100), (1_000, 700), (4_000, 300), (25_000, 200), (100_000, 200)] {
+        let test = correct()
+            .clients(1, |_, rng| Op::AlarmIn(Duration::from_millis(rng.below(500))))
+            .apply_time(Duration::from_micros(micros))
+            .bursts(calls, |_| Op::Count)
+            .replace_servers();
+        let totals = test.run(0..seeds() / 5);
+        assert!(totals.busy > 0 || micros == 0, "{micros} µs: {totals:?}");
+    }
+}
+
+#[test]
 fn a_deadline_after_the_faults_comes_too() {
     assert_eq!(
         correct().clients(1, |_, _| Op::AlarmIn(Duration::from_secs(60))).run(0..1).expiries,

@@ -148,10 +148,38 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         self.slow_answer.is_some_and(|answer| answer.is_recent(now))
     }
 
+    // ---- a service that may be slow ----------------------------------------------------------
+
+    /// Lets the server apply entries only in [`apply_while`](Self::apply_while), because only the
+    /// driver can see how long they take. A paced server also loads a snapshot that it has
+    /// [asked for](crate::PartMessage::Wanted), in place of applying the entries before it.
+    pub fn pace(&mut self) {
+        if !self.server.host.is_paced() {
+            self.record_stall_call(&StallCall::Pace);
+            self.server.host = Host::Paced;
+        }
+    }
+
+    /// Applies the [backlog](crate::Server::backlog), until `has_time` returns false. That is
+    /// asked after each entry. A recording has the number of entries, so a replay needs no clock.
+    pub fn apply_while(&mut self, cx: &mut Cx<'_, S, R>, has_time: &mut dyn FnMut() -> bool) {
+        self.before_step(cx.now, false);
+        let count = self.server.apply_while(cx, has_time);
+        self.record_stall_call(&StallCall::Apply(count));
+        self.after_step(cx);
+    }
+
+    /// Returns the new messages of one kind for the driver: [`Envelope::LOAD`] or
+    /// [`Envelope::REPORT`]. Call it after each step.
+    pub fn take_reports(&mut self, kind: u32) -> Vec<(NodeId, Envelope)> {
+        self.server.reports.extract_if(.., |(_, it)| it.kind == kind).collect()
+    }
+
     // ---- `replicated::Replica`; recordings lack these calls ----------------------------------
 
     /// Adapts the gateway to a program that embeds it:
     ///
+    /// - The server is [paced](Self::pace).
     /// - An operation goes on until its session is closed. The program has its own timeouts.
     /// - The leader proposes no tick before an operation, because each operation has a stamp.
     /// - The server stops at an entry that it can't decode, and when the leader uses a level that
@@ -171,11 +199,6 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         let op = OnceOp { session: SessionId::OWN, seq: Seq::default(), op };
         let _ = self.server.propose_internal(cx, op);
         self.after_step(cx);
-    }
-
-    /// Returns the new [reports](Envelope::REPORT) of other servers. Call it after each step.
-    pub fn take_reports(&mut self) -> Vec<(NodeId, Envelope)> {
-        std::mem::take(&mut self.server.reports)
     }
 
     /// Tells the followers at once what is committed, if this server leads.

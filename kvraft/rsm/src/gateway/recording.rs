@@ -82,6 +82,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             calls = self.repeat_first(cx, calls)?;
         }
         self.finished.clear();
+        self.server.reports.clear();
         Ok(())
     }
 

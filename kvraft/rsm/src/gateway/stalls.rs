@@ -1,4 +1,4 @@
-//! What a gateway does about stalls, lost messages, and clients that give up.
+//! What a gateway does about stalls, slow services, lost messages, and clients that give up.
 
 use super::{Cx, Gateway, Session};
 use crate::encodings::STALL_CALL;
@@ -24,6 +24,9 @@ pub(super) enum StallCall {
     Recover(Duration),
     CallRoll,
     Reconnected(NodeId),
+    Pace,
+    /// With the number of entries.
+    Apply(u64),
 }
 
 impl<S: Service, R: Consensus> Gateway<S, R> {
@@ -39,6 +42,11 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             StallCall::Recover(delay) => self.recover(cx.now, delay),
             StallCall::CallRoll => self.server.call_roll(cx),
             StallCall::Reconnected(peer) => self.on_reconnected(cx.now, peer),
+            StallCall::Pace => self.pace(),
+            StallCall::Apply(mut left) => self.apply_while(cx, &mut || {
+                left = left.saturating_sub(1);
+                left > 0
+            }),
         }
     }
 

@@ -24,60 +24,93 @@ impl<S: Service, R: Consensus> Server<S, R> {
     pub(super) fn apply_committed(&mut self, cx: &mut Cx<'_, S, R>) -> usize {
         let mut cost = 0;
         self.apply_at = None;
-        while !self.parts.is_loading() {
+        while !self.parts.is_loading() && !self.leaves_entries_to_driver() {
             if cost >= MAX_APPLIED && R::SHOWS_SNAPSHOTS {
                 self.apply_at = Some(cx.now);
                 break;
             }
-            let disk: &dyn Persister = cx.disk;
-            let Some(applied) = self.raft.next_applied(disk) else { break };
-            match applied {
-                Applied::Command { id: last, .. } | Applied::Snapshot { last, .. }
-                    if self.parts.replaced.is_some_and(|replaced| last.index <= replaced.index) =>
-                {
-                    cost += MIN_COST;
-                    self.on_known_entry(cx, last.index);
-                }
-                Applied::Command { id, command } => {
-                    cost += command.len() + MIN_COST;
-                    self.unapplied.bytes = self.unapplied.bytes.saturating_sub(command.len());
-                    let (level, read) = self.entries.read(command);
-                    if !self.use_level(cx, level, "an entry in the log") {
-                        break;
-                    }
-                    let Some((command, bytes)) = read else {
-                        self.entries.last_piece = id.index;
-                        self.announce_progress(cx);
-                        continue;
-                    };
-                    self.bytes_since_snapshot += bytes;
-                    if let Ok(Command::Client(Request { op, .. }) | Command::Internal(op)) =
-                        &command
-                    {
-                        cost = cost.saturating_add(S::extra_bytes(op));
-                    }
-                    self.apply_entry(cx, id, command, bytes);
-                }
-                Applied::Snapshot { last, state } if self.config.part_bytes.is_some() => {
-                    let state = state.to_vec();
-                    self.begin_loading(cx, last, &state);
-                }
-                Applied::Snapshot { last, state } => {
-                    let (level, state) = Mark::STATE.split(state);
-                    let is_known = level <= self.service.level();
-                    let loaded = if is_known { self.service.load(state) } else { Ok(()) };
-                    match loaded {
-                        _ if !self.use_level(cx, level, "a snapshot") => {}
-                        Ok(()) => self.finish_loading(cx, last),
-                        Err(error) => self.refuse_snapshot(cx, last, &error),
-                    }
-                }
-            }
-            if self.has_stopped() {
+            let Some(more) = self.apply_next(cx) else { break };
+            cost = cost.saturating_add(more);
+        }
+        cost
+    }
+
+    /// Returns whether Raft has nothing to hand over but entries that a [paced](Host::is_paced)
+    /// server's service hasn't applied.
+    #[inline]
+    fn leaves_entries_to_driver(&self) -> bool {
+        self.host.is_paced()
+            && self.parts.replaced.is_none()
+            && self.raft_snapshot().is_none_or(|last| last.index <= self.parts.up_to)
+    }
+
+    /// See [`Gateway::apply_while`](crate::Gateway::apply_while). Returns how many entries it has
+    /// applied.
+    pub(crate) fn apply_while(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        has_time: &mut dyn FnMut() -> bool,
+    ) -> u64 {
+        let mut count = 0;
+        while self.backlog() > 0 {
+            count += 1;
+            if self.apply_next(cx).is_none() || !has_time() {
                 break;
             }
         }
-        cost
+        if !self.has_stopped() {
+            self.after_raft(cx);
+        }
+        count
+    }
+
+    /// Applies the next entry or snapshot, and returns its cost. Returns `None` if there is none,
+    /// or if the server has stopped at it.
+    #[inline]
+    fn apply_next(&mut self, cx: &mut Cx<'_, S, R>) -> Option<usize> {
+        let mut cost = 0;
+        let disk: &dyn Persister = cx.disk;
+        match self.raft.next_applied(disk)? {
+            Applied::Command { id: last, .. } | Applied::Snapshot { last, .. }
+                if self.parts.replaced.is_some_and(|replaced| last.index <= replaced.index) =>
+            {
+                cost = MIN_COST;
+                self.on_known_entry(cx, last.index);
+            }
+            Applied::Command { id, command } => {
+                cost = command.len() + MIN_COST;
+                self.unapplied.bytes = self.unapplied.bytes.saturating_sub(command.len());
+                let (level, read) = self.entries.read(command);
+                if !self.use_level(cx, level, "an entry in the log") {
+                    return None;
+                }
+                let Some((command, bytes)) = read else {
+                    self.entries.last_piece = id.index;
+                    self.announce_progress(cx);
+                    return Some(cost);
+                };
+                self.bytes_since_snapshot += bytes;
+                if let Ok(Command::Client(Request { op, .. }) | Command::Internal(op)) = &command {
+                    cost = cost.saturating_add(S::extra_bytes(op));
+                }
+                self.apply_entry(cx, id, command, bytes);
+            }
+            Applied::Snapshot { last, state } if self.config.part_bytes.is_some() => {
+                let state = state.to_vec();
+                self.begin_loading(cx, last, &state);
+            }
+            Applied::Snapshot { last, state } => {
+                let (level, state) = Mark::STATE.split(state);
+                let is_known = level <= self.service.level();
+                let loaded = if is_known { self.service.load(state) } else { Ok(()) };
+                match loaded {
+                    _ if !self.use_level(cx, level, "a snapshot") => {}
+                    Ok(()) => self.finish_loading(cx, last),
+                    Err(error) => self.refuse_snapshot(cx, last, &error),
+                }
+            }
+        }
+        (!self.has_stopped()).then_some(cost)
     }
 
     /// Applies the command of an entry with this many bytes, and replies to its client.

@@ -112,12 +112,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
             return;
         }
         self.busy.announced_at = Some(cx.now);
-        let members = self.members().map(|it| it.servers.iter().map(|it| it.id).collect());
-        let others: Vec<_> = members.unwrap_or_else(|| self.room.others().to_vec());
-        for server in others {
-            if server != cx.me {
-                cx.send(server, Message::Part(Envelope::new(Envelope::BUSY, &()).into_message()));
-            }
+        for server in self.other_servers(cx.me) {
+            cx.send(server, Message::Part(Envelope::new(Envelope::BUSY, &()).into_message()));
         }
     }
 }

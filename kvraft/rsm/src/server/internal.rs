@@ -89,6 +89,26 @@ impl<S: Service, R: Consensus> Server<S, R> {
             && self.can_save(now, disk)
     }
 
+    /// Returns how many committed entries the server can apply now.
+    #[inline]
+    pub fn backlog(&self) -> u64 {
+        if self.is_loading() || self.has_stopped() {
+            return 0;
+        }
+        let applied = self.applied.max(self.entries.last_piece);
+        self.raft.status().commit.get().saturating_sub(applied.get())
+    }
+
+    /// Returns all other servers, including learners.
+    pub fn other_servers(&self, me: NodeId) -> Vec<NodeId> {
+        match self.members() {
+            Some(members) => {
+                members.servers.iter().map(|it| it.id).filter(|it| *it != me).collect()
+            }
+            None => self.room.others().to_vec(),
+        }
+    }
+
     /// Returns whether this server or another one does long work, so that requests may wait long.
     #[inline]
     pub fn is_cluster_busy(&self, now: Instant) -> bool {

@@ -24,6 +24,7 @@ enum Section {
     Urgent(Index),
     Unapplied(Unapplied),
     Capacities(Capacities),
+    Paced,
 }
 
 /// A value that isn't serialized with its server. A decoded server lacks it until
@@ -91,6 +92,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if !self.room.capacities.is_empty() {
             sections.push(Section::Capacities(self.room.capacities.clone()));
         }
+        if self.host.is_paced() {
+            sections.push(Section::Paced);
+        }
         if sections.is_empty() { Vec::new() } else { labgob::encode(&(SECTIONS, sections)) }
     }
 
@@ -107,6 +111,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 Section::Urgent(index) => self.executions.on_proposed(index),
                 Section::Unapplied(unapplied) => self.unapplied = unapplied,
                 Section::Capacities(capacities) => self.room.capacities = capacities,
+                Section::Paced => self.host = Host::Paced,
             }
         }
         self.raft.resume(&raft)
@@ -143,9 +148,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
         config: Config,
         rest_of_memory: &[u8],
     ) -> Result<(), String> {
+        self.host = Host::Gateway;
         self.remember(rest_of_memory).map_err(|error| format!("its memory: {error}"))?;
         self.trial = TrialLoad::new(&service);
-        (self.service, self.config, self.host) = (service.into(), config, Host::Gateway);
+        (self.service, self.config) = (service.into(), config);
         let last = mem::replace(&mut self.applied, self.parts.up_to);
         let refused = self.refused;
         if let Some(manifest) = self.parts.current {

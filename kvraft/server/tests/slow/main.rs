@@ -49,6 +49,7 @@ mod sentinel;
 #[cfg(feature = "types")]
 mod sizes;
 mod slow_disks;
+mod slow_service;
 mod start;
 mod status;
 mod store_admin;

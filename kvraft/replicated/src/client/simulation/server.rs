@@ -97,7 +97,12 @@ impl Node {
         let founders = (0..FOUNDERS.into()).map(address).collect();
         let frontend = simulated_frontend(connect, woken.clone(), figures, founders);
         let timeout = Duration::from_secs(1);
-        let settings = Settings { timeout, stops_in_minority: false, time_of_day: 0 };
+        let settings = Settings {
+            timeout,
+            stops_in_minority: false,
+            time_of_day: 0,
+            stopwatch: kvraft_host::Stopwatch::Simulated(Duration::ZERO),
+        };
         let requests = Requests::new(id, settings);
         Self { server, requests, output: RefCell::default(), frontend, inbox, woken }
     }

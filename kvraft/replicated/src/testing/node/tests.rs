@@ -46,7 +46,8 @@ fn cluster() -> (Servers, [NodeId; 3]) {
     let mut world = World::new(1, Network::reliable());
     let boot = |cx: &mut Cx<'_>| {
         let service = MachineService::new(Observed::new(Alarm::default())).unwrap();
-        SimulatedServer::boot(cx, service, Rc::new(Simulation::new(Alarm::default()).version))
+        let version = Rc::new(Simulation::new(Alarm::default()).version);
+        SimulatedServer::boot(cx, service, version, Duration::ZERO, LOG_LIMIT)
     };
     let servers = [(); 3].map(|()| world.add(boot));
     world.run_for(Duration::from_secs(1));

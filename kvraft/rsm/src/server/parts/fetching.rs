@@ -164,6 +164,16 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Requests the next parts, unless they have arrived already.
     pub(super) fn fetch_part(&mut self, cx: &mut Cx<'_, S, R>) {
+        if let Some(Work::Fetching(Fetch { last, manifest, next, .. })) = self.parts.work
+            && next == manifest.parts
+            && self.can_skip_to(last)
+        {
+            self.parts.next_at = cx.now + SAVE_INTERVAL;
+            if cx.disk.parts_in_progress() == 0 {
+                self.skip_to(cx, last, manifest);
+            }
+            return;
+        }
         let Some(Work::Fetching(fetch)) = &mut self.parts.work else { return };
         let Fetch { from, manifest: Manifest { set, parts, .. }, next: number, .. } = *fetch;
         if fetch.last.index <= self.applied || fetch.requests == MAX_REQUESTS {

@@ -1,4 +1,6 @@
-//! Replaces a snapshot whose parts are missing or damaged by one of another server.
+//! Takes the snapshot of another server, although Raft needs none.
+//!
+//! A server does that if the parts of its own snapshot are missing or damaged:
 //!
 //! 1. The server asks one of the others each second, until it gets a snapshot that covers as many
 //!    entries or more.
@@ -6,13 +8,17 @@
 //!    entries.
 //! 3. Raft hands over the entries after the damaged snapshot. The service skips those that it
 //!    already has. After the last of them, Raft gets the new snapshot.
+//!
+//! A [paced](crate::Gateway::pace) server also does it to *skip* a long backlog. Under full load,
+//! it would never catch up by applying entries. Its driver asks for the snapshot. The server goes
+//! on applying while it fetches the parts, and then loads them as if Raft had installed them.
 
-use super::{Manifest, PartMessage, REQUEST_TIMEOUT};
+use super::{Manifest, PartMessage, REQUEST_TIMEOUT, Work};
 use crate::server::Control;
 use crate::server::{Cx, Server};
 use crate::{Message, Service};
 use labrpc::{Instant, NodeId};
-use raft::{Consensus, Index, LogId, Members};
+use raft::{Applied, Consensus, Index, LogId, Members};
 use std::time::Duration;
 
 /// How long a server that has lost its state waits until it stands for election.
@@ -54,7 +60,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Returns the last entry that Raft's snapshot covers.
-    pub(super) fn raft_snapshot(&self) -> Option<LogId> {
+    pub(in crate::server) fn raft_snapshot(&self) -> Option<LogId> {
         self.raft.view().map(raft::View::last_included)
     }
 
@@ -81,12 +87,14 @@ impl<S: Service, R: Consensus> Server<S, R> {
                     None => cx.send(to, Message::Part(PartMessage::Offer(last, manifest))),
                 }
             }
+            // This server has a backlog too.
+            _ if self.host.is_paced() && self.applied < wanted => {}
             // The other server asks again.
             _ => self.save(cx),
         }
     }
 
-    /// Fetches a snapshot in place of the damaged one.
+    /// Fetches a snapshot in place of the damaged one, or of the backlog.
     pub(in crate::server) fn on_offer(
         &mut self,
         cx: &mut Cx<'_, S, R>,
@@ -95,14 +103,35 @@ impl<S: Service, R: Consensus> Server<S, R> {
         manifest: Manifest,
         list: Option<Members>,
     ) {
-        if self.parts.lost_at.is_some()
-            && self.raft_snapshot().is_some_and(|damaged| last.index >= damaged.index)
-            && self.parts.work.is_none()
-            && self.may_be_server(from)
-            && manifest.parts > 0
-        {
+        let is_wanted = if self.parts.lost_at.is_some() {
+            self.raft_snapshot().is_some_and(|damaged| last.index >= damaged.index)
+                && self.parts.work.is_none()
+        } else {
+            self.can_skip_to(last) && matches!(self.parts.work, None | Some(Work::Saving { .. }))
+        };
+        if is_wanted && self.may_be_server(from) && manifest.parts > 0 {
             self.fetch(cx, from, last, manifest, list);
         }
+    }
+
+    /// Returns whether an entry is in the backlog of a paced server.
+    pub(super) fn can_skip_to(&self, last: LogId) -> bool {
+        self.host.is_paced()
+            && !self.is_loading()
+            && self.applied.max(self.entries.last_piece) < last.index
+            && last.index <= self.raft.status().commit
+    }
+
+    /// Drops the backlog up to a snapshot whose parts are durable, and begins to load these.
+    pub(super) fn skip_to(&mut self, cx: &mut Cx<'_, S, R>, last: LogId, manifest: Manifest) {
+        cx.note("skips backlog", format_args!("from {} to {last}", self.applied));
+        while let Some(Applied::Command { id, .. }) = self.raft.next_applied(&*cx.disk) {
+            if id.index == last.index {
+                break;
+            }
+        }
+        self.give_snapshot_to_raft(cx, last.index, manifest);
+        self.begin_loading(cx, last, &labgob::encode(&manifest));
     }
 
     /// Handles a committed entry whose effect is in the snapshot that replaced a damaged one. With

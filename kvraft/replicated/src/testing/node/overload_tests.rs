@@ -1,0 +1,162 @@
+//! Scripted runs of servers with a slow `apply`.
+
+use super::*;
+use crate::testing::Simulation;
+use crate::{At, Machine};
+use labrpc::{CrashPoint, Network, SimTime, World};
+use serde::{Deserialize, Serialize};
+
+const COST: Duration = Duration::from_millis(5);
+
+/// How many operations of this cost a server applies in a second.
+const PEAK: u64 = 200;
+
+const SECOND: Duration = Duration::from_secs(1);
+const SERVER_IDS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Counter(u64);
+
+impl Machine for Counter {
+    type Op = ();
+    type Reply = ();
+
+    fn apply(&mut self, (): &(), _: At) {
+        self.0 += 1;
+    }
+}
+
+/// What has become of the calls of a while.
+#[derive(Debug, Default)]
+struct Tally {
+    done: u64,
+    busy: u64,
+    /// The refusals within a quarter of the timeout.
+    early: u64,
+    unknown: u64,
+    longest_pause: Duration,
+    most_in_a_step: usize,
+}
+
+struct Cluster {
+    world: World<SimulatedServer<Counter>>,
+    under_way: Vec<(SimTime, AnyCall)>,
+}
+
+impl Cluster {
+    /// Returns three servers with these costs of an operation. The first one leads.
+    fn new(costs: [Duration; 3]) -> Self {
+        let mut world = World::new(1, Network::reliable());
+        world.count_notes();
+        for cost in costs {
+            world.add(move |cx| {
+                let service = MachineService::new(Observed::new(Counter(0))).unwrap();
+                let version = Rc::new(Simulation::new(Counter(0)).version);
+                // With a long log, Raft sends no snapshot to a server that was down.
+                SimulatedServer::boot(cx, service, version, cost, 1 << 30)
+            });
+        }
+        world.run_for(3 * SECOND);
+        Self { world, under_way: Vec::new() }
+    }
+
+    /// Offers each of these servers this many calls a second.
+    fn offer(&mut self, servers: &[NodeId], rate: u64, time: Duration) -> Tally {
+        let (mut tally, mut done_at) = (Tally::default(), self.world.now());
+        for tick in 0..time.as_millis() as u64 / 10 {
+            let count = (tick + 1) * rate / 100 - tick * rate / 100;
+            for &server in servers {
+                let op = Op::of::<Observed<Counter>>(&(0, ()), None).unwrap();
+                let ops = vec![op; count as usize];
+                let calls = self.world.poke(server, |it, cx| it.call_all(cx, ops));
+                let now = self.world.now();
+                self.under_way.extend(calls.into_iter().flatten().map(|it| (now, it)));
+            }
+            let end = self.world.now() + Duration::from_millis(10);
+            while self.world.step_until(end) {
+                for server in self.world.processes() {
+                    tally.most_in_a_step = tally.most_in_a_step.max(server.take_changes().len());
+                    server.send_answers();
+                }
+            }
+            self.under_way.retain_mut(|(began, call)| {
+                let Poll::Ready(result) = call() else { return true };
+                match result {
+                    Ok(_) => (tally.done, done_at) = (tally.done + 1, end),
+                    Err(Error::Busy) => {
+                        tally.busy += 1;
+                        tally.early += u64::from(end < *began + SECOND / 4);
+                    }
+                    Err(error) => tally.unknown += u64::from(error.may_be_done()),
+                }
+                false
+            });
+            tally.longest_pause = tally.longest_pause.max(end.since(done_at));
+        }
+        tally
+    }
+
+    fn status(&self, server: NodeId) -> Status {
+        self.world.node(server).unwrap().status()
+    }
+
+    fn count(&self, server: NodeId) -> u64 {
+        self.world.node(server).unwrap().server.server().service().service().machine.machine.0
+    }
+
+    fn skips(&self) -> u64 {
+        self.world.notes().filter(|it| it.0 == "skips backlog").map(|it| it.1).sum()
+    }
+}
+
+#[test]
+fn overload_at_any_servers_leaves_the_peak_rate_and_applies_no_refused_call() {
+    for servers in [&SERVER_IDS[..1], &SERVER_IDS[2..], &SERVER_IDS] {
+        let mut cluster = Cluster::new([COST; 3]);
+        let tally = cluster.offer(servers, 5 * PEAK, 5 * SECOND);
+        assert!(tally.done > 5 * PEAK * 9 / 10 && tally.unknown == 0, "{servers:?}: {tally:?}");
+        assert!(tally.early > tally.busy * 2 / 3 && tally.most_in_a_step == 2, "{tally:?}");
+        let rest = cluster.offer(&[], 0, 2 * SECOND);
+        assert_eq!(SERVER_IDS.map(|it| cluster.count(it)), [tally.done + rest.done; 3]);
+        assert_eq!((cluster.status(SERVER_IDS[0]).term, cluster.skips()), (1, 0));
+    }
+}
+
+#[test]
+fn a_follower_throttles_its_calls_by_the_speed_of_the_leader() {
+    for (leader, follower) in [(COST, COST / 20), (COST, COST * 4)] {
+        let mut cluster = Cluster::new([leader, follower, leader]);
+        let tally = cluster.offer(&SERVER_IDS[1..2], 5 * PEAK, 5 * SECOND);
+        assert!(tally.done > 5 * PEAK * 8 / 10 && tally.unknown == 0, "{follower:?}: {tally:?}");
+    }
+}
+
+#[test]
+fn a_server_that_was_down_catches_up_under_the_peak_load_and_can_lead() {
+    let mut cluster = Cluster::new([COST; 3]);
+    let [leader, other, late] = SERVER_IDS;
+    cluster.world.crash(late, CrashPoint::Now);
+    cluster.offer(&[other], 2 * PEAK, 10 * SECOND);
+    cluster.world.restart(late).unwrap();
+    cluster.offer(&[other], 2 * PEAK, SECOND);
+    assert!(cluster.count(leader) - cluster.count(late) < PEAK / 2 && cluster.skips() > 0);
+
+    let mut longest_pause = Duration::ZERO;
+    for _ in 0..20 {
+        cluster.world.poke(late, |it, cx| it.change_members(cx, ChangeRequest::Lead(late)));
+        longest_pause = longest_pause.max(cluster.offer(&[other], 2 * PEAK, SECOND).longest_pause);
+    }
+    assert!(cluster.status(late).leading_term.is_some() && longest_pause < SECOND * 3 / 4);
+}
+
+#[test]
+fn a_cluster_that_restarts_applies_little_again() {
+    let mut cluster = Cluster::new([COST; 3]);
+    cluster.offer(&SERVER_IDS, PEAK, 10 * SECOND);
+    let count = cluster.count(SERVER_IDS[0]);
+    for server in SERVER_IDS {
+        cluster.world.restart(server).unwrap();
+    }
+    let tally = cluster.offer(&[], 0, 3 * SECOND / 2);
+    assert!(SERVER_IDS.iter().all(|it| cluster.count(*it) >= count) && tally.most_in_a_step == 2);
+}
