@@ -227,8 +227,7 @@ impl Caller {
                     let Some(call) = self.calls.of_copy(copy) else { continue };
                     self.scripts.on_reply(&call.request, &value);
                     pool.last_failure = None;
-                    self.calls.on_answer(copy.tag);
-                    self.calls.finish(copy.tag, Ok(value));
+                    self.calls.on_reply(copy.tag, value, now);
                 }
             }
         }

@@ -6,7 +6,7 @@
 use super::call::{Call, Next, Sessions};
 use super::connection::{Connection, Sent};
 use super::error::{Error, ErrorKind};
-use super::protocol::Effect;
+use super::protocol::{Effect, Service};
 use super::queue::{Queue, Rank};
 use super::route::{GroupId, Target};
 use super::topology::Topology;
@@ -15,10 +15,14 @@ use kvraft_resp::Value;
 use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::time::Duration;
 
 /// The calls for one group take at most this many times the room that is left. So a dead group
 /// leaves room for the others.
 const MAX_SHARE: usize = 16;
+
+const TOO_LATE: &str = "the cluster has more calls than it can apply, and this one couldn't get \
+    its reply in time: send fewer ones, or try again later";
 
 pub type OnResult = Box<dyn FnOnce(Result<Value, Error>) + Send>;
 
@@ -27,11 +31,25 @@ struct Running {
     call: Call,
     on_result: OnResult,
     deadline: Instant,
+    /// When its last copy was sent.
+    sent_at: Instant,
     /// The queue in which it waits, or has last waited.
     target: Target,
     rank: Rank,
     /// Whether the program has dropped it, and so can't resume it.
     is_released: bool,
+}
+
+impl Running {
+    /// Returns whether a write that has had no effect would probably time out if it were sent now.
+    /// Under overload, each call would otherwise wait until just before its deadline, and then end
+    /// with an unknown outcome.
+    fn is_too_late(&self, latency: Duration, now: Instant) -> bool {
+        let needed = (2 * latency).min(self.call.timeout / 2);
+        self.call.request.effect.changes_state()
+            && !self.call.may_be_done()
+            && self.deadline < now + needed
+    }
 }
 
 struct Suspended {
@@ -95,7 +113,8 @@ impl Calls {
         let queue = self.queues.entry(target).or_default();
         queue.weight += call.request.weight();
         queue.ready.insert(tag);
-        let running = Running { call, on_result, deadline, target, rank, is_released: false };
+        let running =
+            Running { call, on_result, deadline, sent_at: now, target, rank, is_released: false };
         self.running.insert(tag, running);
         self.deadlines.insert((deadline, tag));
     }
@@ -236,8 +255,14 @@ impl Calls {
         while to.has_room()
             && let Some(tag) = self.queues.get_mut(&target).and_then(|it| it.ready.pop_first())
         {
-            let call = &mut self.running.get_mut(&tag).expect("a queued call is running").call;
-            if call.target(topology) != target {
+            let running = self.running.get_mut(&tag).expect("a queued call is running");
+            let is_too_late = to.service == Service::Machine
+                && running.is_too_late(self.queues[&target].latency, now);
+            running.sent_at = now;
+            let call = &mut running.call;
+            if is_too_late {
+                self.finish(tag, Err(Error::new(ErrorKind::Busy, TOO_LATE).with_resumption(true)));
+            } else if call.target(topology) != target {
                 self.queue(tag, topology);
             } else if call.lacks_route(to.peer, topology) {
                 self.retry(tag, "its group isn't known", now);
@@ -248,8 +273,19 @@ impl Calls {
         }
     }
 
+    /// Ends a call with its reply.
+    pub fn on_reply(&mut self, tag: u64, value: Value, now: Instant) {
+        if let Some(running) = self.running.get(&tag)
+            && running.call.request.effect.changes_state()
+        {
+            self.queues.entry(running.target).or_default().latency = now.since(running.sent_at);
+        }
+        self.on_answer(tag);
+        self.finish(tag, Ok(value));
+    }
+
     /// Notes that a group has answered a call, so that the waiting calls can follow.
-    pub fn on_answer(&mut self, tag: u64) {
+    fn on_answer(&mut self, tag: u64) {
         if let Some(running) = self.running.get(&tag) {
             self.queues.entry(running.target).or_default().on_answer(running.rank);
         }
@@ -272,7 +308,7 @@ impl Calls {
 
     pub fn finish(&mut self, tag: u64, result: Result<Value, Error>) {
         let Some(running) = self.running.remove(&tag) else { return };
-        let Running { call, on_result, deadline, target, rank, is_released } = running;
+        let Running { call, on_result, deadline, target, rank, is_released, .. } = running;
         self.deadlines.remove(&(deadline, tag));
         let queue = self.queues.entry(target).or_default();
         queue.remove(tag, rank);

@@ -38,7 +38,7 @@ pub struct Connection {
     silence_limit: Duration,
     /// The version of the routes that it has fetched, or `None` if it fetches none.
     routes_version: Option<u64>,
-    service: Service,
+    pub service: Service,
     stage: Stage,
     asked_at: Instant,
     decoder: Decoder,

@@ -36,7 +36,8 @@ pub enum ErrorKind {
     Invalid,
     /// The reply is too long, or can't be decoded.
     BadReply,
-    /// 100,000 calls, or 256 MiB of them, wait in this client, or nearly as many for one group.
+    /// 100,000 calls, or 256 MiB of them, wait in this client, or nearly as many for one group. Or
+    /// a `Machine` has so many calls that this one couldn't get its reply in time.
     Busy,
     /// The client's thread can't start, or has failed.
     Stopped,

@@ -35,6 +35,8 @@ pub struct Queue {
     pause: Duration,
     /// The [weight](super::protocol::Request::weight) of all calls for the group, sent or not.
     pub weight: usize,
+    /// How long the reply to the latest write has taken.
+    pub latency: Duration,
 }
 
 impl Queue {

@@ -26,6 +26,7 @@ mod ledger;
 mod liveness;
 mod logs;
 mod members;
+mod overload;
 mod replica;
 #[path = "../all/runs.rs"]
 mod runs;
