@@ -200,7 +200,7 @@ impl<T: Transport> Admin<T> {
             match self.accept(from, reply).map_err(Error::unavailable)?.answer {
                 Answer::Reached(Ok(())) => {}
                 Answer::Reached(Err(why)) => {
-                    return Err(format!("{from} can't reach {to}: {why}").into());
+                    return Err(Error::unavailable(format!("{from} can't reach {to}: {why}")));
                 }
                 _ => return Err(format!("{from} can't say whether it reaches {to}").into()),
             }

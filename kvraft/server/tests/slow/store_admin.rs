@@ -157,3 +157,15 @@ fn an_admin_needs_the_password_and_the_authority() {
     fails(with_tls().plan(), &ErrorKind::Denied, "needs a password");
     fails(with_tls().password("wrong").plan(), &ErrorKind::Denied, "WRONGPASS");
 }
+
+#[test]
+fn a_join_waits_for_a_server_that_is_down() {
+    let (old, new) = (Machine::new(), Machine::new());
+    let (_first, mut servers) = (start(&old, 1, &[]), new.start_three(&[]));
+    drop(servers.pop());
+    let options = JoinOptions::default();
+    let hasty = admin(&old).timeout(Duration::from_secs(6));
+    fails(hasty.join([new.peers()], options), &ErrorKind::Unavailable, "no answer within");
+    servers.push(KillOnDrop(new.start(3, &[])));
+    join(&admin(&old), new.peers(), options);
+}
