@@ -275,13 +275,13 @@ impl<T: Transport> Admin<T> {
         }
         plan.version = plan.version.max(previous.version + 1);
         let first = plan.living().next().ok_or_else(|| "no group would be left".to_string())?;
+        // A refusal means that another change was faster, so a repetition helps there too.
         let failed = |why: Error| {
-            let message = format!(
+            Error::unavailable(format!(
                 "group {} keeps the plan, and hasn't confirmed the change: {why}. The command can \
                  be repeated",
                 first.number
-            );
-            Error::new(why.kind().clone(), message)
+            ))
         };
         // The group changes the plan only if it has the previous version, so that of two operators
         // at the same time only one succeeds. A group that has just become the first may lack it.

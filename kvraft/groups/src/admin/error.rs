@@ -38,8 +38,8 @@ pub enum ErrorKind {
     /// An address, a slot, a database, a group or an option is invalid, or the addresses belong to
     /// different stores. Added in version 0.8.0.
     Invalid,
-    /// A server or a majority hasn't answered in time. The plan may have changed, and the call can
-    /// be repeated. Added in version 0.8.0.
+    /// A server or a majority hasn't answered in time, or another change was faster. The plan may
+    /// have changed, and the call can be repeated. Added in version 0.8.0.
     Unavailable,
     /// The password or the certificates don't fit a server. Added in version 0.8.0.
     Denied,

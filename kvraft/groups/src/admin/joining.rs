@@ -123,8 +123,14 @@ impl<T: Transport> Admin<T> {
         let plan = Plan::new(GroupId::new(self.rng.next_u64()), first.servers.clone());
         let plan = plan.with_layout(self.layout);
         let placed = self.fit_first_share(&plan, new).await?;
-        self.submit(&first.servers, None, plan.guard(GroupOp::Found(plan.clone()))).await?;
-        Ok((plan, placed))
+        let found = plan.guard(GroupOp::Found(plan.clone()));
+        let Err(error) = self.submit(&first.servers, None, found).await else {
+            return Ok((plan, placed));
+        };
+        // If another join has founded the store meanwhile, a repetition joins that store.
+        let is_founded = *error.kind() == ErrorKind::Other
+            && self.survey(&first.servers, None).await.is_ok_and(|it| it.membership.is_some());
+        Err(if is_founded { Error::unavailable(error.to_string()) } else { error })
     }
 
     /// Lets a cluster sort its keys by slot, with pauses under load. Returns how many keys it has

@@ -10,6 +10,7 @@ use crate::machine::{KillOnDrop, Machine, succeeds};
 use kvraft_server::admin::{Change, Error, ErrorKind, JoinOptions, SLOTS, StoreAdmin, slot_of};
 use std::fmt::Debug;
 use std::net::TcpListener;
+use std::thread;
 use std::time::Duration;
 use support::deadline;
 use support::ports::free_ports;
@@ -168,4 +169,26 @@ fn a_join_waits_for_a_server_that_is_down() {
     fails(hasty.join([new.peers()], options), &ErrorKind::Unavailable, "no answer within");
     servers.push(KillOnDrop(new.start(3, &[])));
     join(&admin(&old), new.peers(), options);
+}
+
+#[test]
+fn changes_from_several_threads_all_take_effect() {
+    let machine = Machine::new();
+    let _servers = [1, 2, 3].map(|number| start(&machine, number, &[]));
+    for number in 1..=3 {
+        deadline::until(|| machine.client(number).ask("DEL nothing") == "0");
+    }
+    let admin = &admin(&machine);
+    thread::scope(|scope| {
+        for server in [machine.address(2), machine.address(3)] {
+            scope.spawn(|| join(admin, server, JoinOptions::default().split()));
+        }
+    });
+    admin.move_slots(Some(0..SLOTS), 1).unwrap();
+    thread::scope(|scope| {
+        for slot in 0..6 {
+            let make = move || admin.move_slots(Some(slot..slot + 1), 3).unwrap();
+            scope.spawn(move || admin.wait(&make(), LONG).unwrap());
+        }
+    });
 }
