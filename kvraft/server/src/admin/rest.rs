@@ -41,6 +41,12 @@ pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, 
         let left = format!("{slots} slots with {:.1} MB still have to move", bytes as f64 / 1e6);
         progress(&left);
         if let Some(deadline) = admin.transport.operator.deadline {
+            // The slots of a group that refuses the login would seem to move forever.
+            if let Some(denial) = admin.transport.denial.take()
+                && overview.surveys.values().any(Result::is_err)
+            {
+                return Err(Error::new(ErrorKind::Denied, denial));
+            }
             if Instant::now() + PAUSE >= deadline {
                 return Err(Error::new(ErrorKind::StillMoving, format!("{left}. Wait again")));
             }

@@ -192,3 +192,26 @@ fn changes_from_several_threads_all_take_effect() {
         }
     });
 }
+
+#[test]
+fn a_wait_reports_a_group_whose_authority_is_unknown() {
+    let machine = Machine::new();
+    let folders = ["first", "second"].map(|name| machine.path(name));
+    let authority = |folder: &str| format!("{folder}/authority.crt");
+    let authorities = folders.each_ref().map(|folder| {
+        replicated::create_certificates(folder, 1).unwrap();
+        std::fs::read(authority(folder)).unwrap()
+    });
+    for folder in &folders {
+        std::fs::write(authority(folder), authorities.concat()).unwrap();
+    }
+    let _first = start(&machine, 1, &["--certificates", &folders[0]]);
+    let _second = start(&machine, 2, &["--certificates", &folders[1]]);
+    let with_both = admin(&machine).certificates(&folders[0]);
+    let change = join(&with_both, machine.address(2), JoinOptions::default());
+
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("authority.crt"), &authorities[0]).unwrap();
+    let with_first = admin(&machine).certificates(folder.path());
+    fails(with_first.wait(&change, LONG), &ErrorKind::Denied, &machine.address(2));
+}
