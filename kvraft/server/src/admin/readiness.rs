@@ -48,6 +48,8 @@ fn wait(
 ) -> Result<(), String> {
     let servers: Vec<_> = plan.living().flat_map(|group| group.servers.clone()).collect();
     let end = operator.deadline.unwrap_or(Instant::now() + limit);
+    // Each round begins anew, so short waits would never succeed if the deadline ended a round.
+    let operator = Operator { deadline: None, ..operator.clone() };
     loop {
         let results = operator.each(&servers, |answer| {
             let (info, mut client) = answer.ok().filter(|(info, _)| {
@@ -67,8 +69,6 @@ fn wait(
             Some(_) => up.find_map(|(server, result)| Some(format!("{server}: {}", result.err()?))),
         };
         match why {
-            // After the deadline, servers that are up look as if they were down.
-            None if operator.is_late() => return Err("the timeout has passed".into()),
             None => return Ok(()),
             Some(why) if Instant::now() >= end => return Err(why),
             Some(_) => std::thread::sleep(PAUSE),

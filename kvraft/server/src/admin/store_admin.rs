@@ -22,6 +22,9 @@ use std::{fmt, thread};
 /// Longer timeouts are cut to this one, so that the deadline doesn't overflow.
 const MAX_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
+/// The shortest timeout of a wait, which must be enough to ask all groups.
+const MIN_WAIT: Duration = Duration::from_secs(1);
+
 /// The pause before a call is repeated.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -193,7 +196,7 @@ impl StoreAdmin {
 
     /// Waits until all slots have arrived, and every running server serves them. Returns the plan
     /// by then, which other programs may have changed further. After a leave, it waits another
-    /// 1.5 s, in which the former groups hear of the plan.
+    /// 1.5 s, in which the former groups hear of the plan. A shorter timeout than 1 s counts as 1 s.
     ///
     /// # Errors
     /// [`StillMoving`](ErrorKind::StillMoving) after `timeout`, [`Undone`](ErrorKind::Undone) if a
@@ -320,7 +323,7 @@ impl StoreAdmin {
 
     /// Waits until the slots have moved, and all servers serve them. Returns the plan by then.
     pub fn wait_for_clients(&self, change: &Change, timeout: Duration) -> Result<Plan, Error> {
-        let result = self.run(timeout, |admin, store| {
+        let result = self.run(timeout.max(MIN_WAIT), |admin, store| {
             let plan = wait_for_rest(admin, &store.servers)?.plan;
             if plan.store != change.plan.store {
                 return Err(invalid("the change is one of another store".into()));

@@ -215,3 +215,12 @@ fn a_wait_reports_a_group_whose_authority_is_unknown() {
     let with_first = admin(&machine).certificates(folder.path());
     fails(with_first.wait(&change, LONG), &ErrorKind::Denied, &machine.address(2));
 }
+
+#[test]
+fn a_program_can_poll_with_short_waits() {
+    let machine = Machine::new();
+    let _servers = [1, 2].map(|number| start(&machine, number, &[]));
+    let admin = admin(&machine);
+    let change = admin.join([machine.address(2)], JoinOptions::default()).unwrap();
+    deadline::until(|| admin.wait(&change, Duration::ZERO).is_ok());
+}
