@@ -11,6 +11,7 @@ use crate::thread::ServerThread;
 use kvraft_rsm::{NoAnswer, Outcome, Service};
 use labrpc::Instant;
 use runtime::Status;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -175,7 +176,12 @@ impl<S: Service> Program<S> for ServiceProgram<S> {
                 self.calls.add_throttled(op, None, (caller, permit), cx.now);
             }
         }
-        self.calls.advance(clients, server, cx, status);
+        let advance = || self.calls.advance(clients, server, cx, status);
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(advance)) {
+            // A recording needs the call in which the service has panicked.
+            clients.collect_calls(server);
+            resume_unwind(panic);
+        }
     }
 
     /// Calls wait until all servers of a new cluster have started.

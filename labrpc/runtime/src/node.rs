@@ -424,8 +424,7 @@ where
     fn advance(&mut self) -> Result<(), Error> {
         let (mut timer_limit, mut has_worked) = (None, false);
         while let Self { process: Some(process), frontend, state, peers, status, .. } = self {
-            state.step(peers, process, None, |it, cx| frontend.advance(it, cx, status));
-            state.record_calls(frontend);
+            state.advance_frontend(peers, process, frontend, status);
             if state.loopback.is_empty() {
                 let now = state.clock.now();
                 let mut ports = Ports {

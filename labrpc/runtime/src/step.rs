@@ -2,13 +2,14 @@
 
 use crate::clients::Frontend;
 use crate::journal::Journal;
-use crate::options::Options;
+use crate::options::{Options, Status};
 use crate::peers::{Peers, WaitsFor};
 use crate::recording::{Recording, RecordingOptions};
 use crate::stopper::Stopper;
 use labrpc::recording::{Input, Slice, Start};
 use labrpc::{Codec, Context, Instant, NodeId, Notes, Persister, Process, Rng, Wire};
 use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
 #[expect(clippy::disallowed_types, reason = "this is where the time of processes comes from")]
@@ -185,6 +186,23 @@ impl<M: Wire> StepState<M> {
         (self.start.seed, self.start.clock) = (self.rng.clone().next_u64(), self.clock.origin());
         if self.recording.begin_next(&self.start, self.clock.now(), &memory, &self.journal) {
             self.rng = Rng::new(self.start.seed);
+        }
+    }
+
+    /// Runs a step of the frontend, and records how it has changed the process. It does so after a
+    /// panic too, so that a replay repeats the panic.
+    pub fn advance_frontend<P: Process<Message = M>>(
+        &mut self,
+        peers: &mut Peers,
+        process: &mut P,
+        frontend: &mut impl Frontend<P>,
+        status: &Status,
+    ) {
+        let step = || self.step(peers, process, None, |it, cx| frontend.advance(it, cx, status));
+        let result = catch_unwind(AssertUnwindSafe(step));
+        self.record_calls(frontend);
+        if let Err(panic) = result {
+            resume_unwind(panic);
         }
     }
 

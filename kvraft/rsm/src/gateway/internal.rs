@@ -164,7 +164,13 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     /// asked after each entry. A recording has the number of entries, so a replay needs no clock.
     pub fn apply_while(&mut self, cx: &mut Cx<'_, S, R>, has_time: &mut dyn FnMut() -> bool) {
         self.before_step(cx.now, false);
+        // If the service panics, the recording has this call, and its replay gets as far.
+        let recorded = self.calls.as_ref().map_or(0, Vec::len);
+        self.record_stall_call(&StallCall::Apply(u64::MAX));
         let count = self.server.apply_while(cx, has_time);
+        if let Some(calls) = &mut self.calls {
+            calls.truncate(recorded);
+        }
         self.record_stall_call(&StallCall::Apply(count));
         self.after_step(cx);
     }

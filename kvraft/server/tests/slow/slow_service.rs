@@ -8,10 +8,14 @@ use kvraft::rsm::{Gateway, Outcome, Service, Sessions};
 use kvraft_server::serve::Serve;
 use kvraft_server::{CallError, Running};
 use labrpc::recording::Recording;
+use std::panic::catch_unwind;
 use std::path::Path;
 use std::time::Duration;
 use support::deadline;
 use support::ports::free_port;
+
+/// The operation at which the service panics.
+const FATAL: u64 = 13;
 
 /// Counts its operations. Each takes as many milliseconds as it says.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +30,7 @@ impl Service for Slow {
     type Reply = usize;
 
     fn apply(&mut self, ms: &u64) -> Outcome<usize> {
+        assert_ne!(*ms, FATAL, "the service panics on purpose");
         if !self.is_replayed {
             std::thread::sleep(Duration::from_millis(*ms));
         }
@@ -65,14 +70,29 @@ fn replay(path: &Path) -> usize {
     replay.process().unwrap().server().service().service().count
 }
 
-#[test]
-fn a_burst_is_served_in_part_and_its_recording_replays_at_any_speed() {
-    let folder = tempfile::tempdir().unwrap();
-    let (peers, data) = (format!("127.0.0.1:{}", free_port()), folder.path().to_str().unwrap());
+/// Starts a recorded server that is a cluster of its own.
+fn start(folder: &Path) -> Running<Slow> {
+    let (peers, data) = (format!("127.0.0.1:{}", free_port()), folder.to_str().unwrap());
     let options = ["slow", "--id=1", "--record", "--peers", &peers, "--data", data];
     let server = Running::start(&Serve::parse_from(options), Slow::default()).unwrap();
     deadline::until(|| server.call(0).is_ok());
+    server
+}
 
+#[test]
+fn a_replay_repeats_a_panic_of_the_service() {
+    let folder = tempfile::tempdir().unwrap();
+    let server = start(folder.path());
+    assert_eq!((server.call(1), server.call(FATAL)), (Ok(1), Err(CallError::Unknown)));
+    assert!(server.stop().is_err());
+    let panic = catch_unwind(|| replay(&folder.path().join("recording-1"))).unwrap_err();
+    assert!(panic.downcast::<String>().unwrap().contains("on purpose"));
+}
+
+#[test]
+fn a_burst_is_served_in_part_and_its_recording_replays_at_any_speed() {
+    let folder = tempfile::tempdir().unwrap();
+    let server = start(folder.path());
     let answers: Vec<_> = (0..3_000).map(|_| server.begin(4)).collect();
     let results: Vec<_> = answers.into_iter().map(kvraft_server::Answer::wait).collect();
     let done = results.iter().filter(|it| it.is_ok()).count();
