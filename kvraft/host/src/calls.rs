@@ -88,6 +88,7 @@ pub enum Failure {
 pub type CallResult<T> = Result<Outcome<T>, Failure>;
 
 /// The calls of a program. A `C` says who waits for each.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Calls<S: Service, C> {
     /// How long a call may take.
     pub timeout: Duration,
@@ -95,7 +96,7 @@ pub struct Calls<S: Service, C> {
     /// a busy link.
     has_gateway_timeout: bool,
     /// `None` if the service limits the work of a step by itself, as the store does.
-    pace: Option<Pace>,
+    pub pace: Option<Pace>,
     /// The calls that pass the throttled ones, each with the time of its arrival.
     queue: VecDeque<(Instant, Call<S::Op, C>)>,
     throttle: Throttle<Call<S::Op, C>>,

@@ -8,10 +8,12 @@
 //!   calls by that.
 //! - **A server saves a snapshot before its log takes long to apply again.** So it has a short
 //!   backlog after a restart.
-//! - **A server with a long backlog asks another one for a snapshot.** Otherwise:
+//! - **A follower with a long backlog asks the leader for a snapshot.** Otherwise:
 //!   1. The cluster has as many calls as it can apply. A follower is down for ten seconds.
 //!   2. It applies entries as fast as new ones come, so it stays ten seconds behind.
 //!   3. It becomes the leader. No call gets an answer for ten seconds.
+
+mod samples;
 
 use crate::dispatch::Cx;
 use crate::protocol::Server;
@@ -19,18 +21,12 @@ use kvraft_rsm::internal::Envelope;
 use kvraft_rsm::{Message, PartMessage, Service};
 use labrpc::{Instant, NodeId, Process};
 use raft::{Consensus, Index};
+use samples::{Sample, Samples};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
 use std::time::Duration;
 
 /// A turn applies no further entry after this time.
 const SLICE: Duration = Duration::from_millis(10);
-
-/// A [`Sample`] is complete with a slice of time, or with this many entries.
-const SAMPLE_ENTRIES: u32 = 1_000;
-
-/// The cost of an entry is measured over this many complete samples.
-const SAMPLES: usize = 8;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -40,15 +36,19 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(1);
 /// A server with a small state saves it when its log takes this long to apply again.
 const MAX_REPLAY: Duration = Duration::from_millis(250);
 
-/// What each byte of the state adds to that time. Saving then takes about 2 % of the time.
-const REPLAY_PER_BYTE_NS: u64 = 1_000;
+/// That time is longer by this many times the time of a save. So saving takes 2 % of the time.
+const REPLAY_PER_SAVE: u32 = 50;
 
 /// A server with a small state asks for a snapshot when its backlog takes this long. That is more
 /// than the throttles allow a server that keeps up.
 const MAX_BACKLOG: Duration = Duration::from_millis(450);
 
-/// What each byte of the state adds to that time. It is about twice the time to save and send it.
-const BACKLOG_PER_BYTE_NS: u64 = 100;
+/// That time is longer by this many times the time of a save. The state must also be sent and
+/// loaded, and the leader's load goes on meanwhile.
+const BACKLOG_PER_SAVE: u32 = 5;
+
+/// About how long it takes to save a byte of a state in parts.
+const SAVE_PER_BYTE_NS: u64 = 20;
 
 /// The pause between two requests for a snapshot.
 const ASK_INTERVAL: Duration = Duration::from_millis(30);
@@ -62,16 +62,15 @@ pub enum Stopwatch {
     Simulated(Duration),
 }
 
-/// Entries that were applied one after the other.
-#[derive(Clone, Copy, Default)]
-struct Sample {
-    entries: u32,
-    time: Duration,
-}
-
-impl Sample {
-    fn mean(self) -> Duration {
-        self.time.checked_div(self.entries).unwrap_or_default()
+impl Stopwatch {
+    /// Returns a function that gets the number of entries since this call, and returns the time.
+    #[expect(clippy::disallowed_types, reason = "the driver measures what a step takes")]
+    fn start(self) -> impl Fn(u32) -> Duration {
+        let began = std::time::Instant::now();
+        move |entries| match self {
+            Self::Real => began.elapsed(),
+            Self::Simulated(cost) => cost * entries,
+        }
     }
 }
 
@@ -79,10 +78,10 @@ impl Sample {
 /// versions may append.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Load {
-    /// The mean time of the latest entries.
+    /// How long the next entry will probably take.
     pub cost: Duration,
-    /// The least mean of any sample or of the latest entries, or zero at first. One pause of the thread doesn't
-    /// raise it, so it can be a reason to refuse calls.
+    /// How long it will take at least. Only this is a reason to refuse calls, because a pause of
+    /// the thread or a few slow entries don't raise it.
     pub least_cost: Duration,
     /// How long the entries in the leader's log still take, whether they are committed or not.
     pub backlog: Duration,
@@ -90,20 +89,22 @@ pub struct Load {
 
 /// What the driver of a paced server knows.
 pub struct Pace {
+    /// Whether the server may load the leader's snapshot in place of applying a backlog.
+    pub may_skip: bool,
     stopwatch: Stopwatch,
     /// How long entries have taken in this turn.
     spent: Duration,
-    /// The oldest first.
-    samples: VecDeque<Sample>,
-    open_sample: Sample,
+    samples: Samples,
+    /// How long the first step of a save has taken. A small state can be slow to encode or decode.
+    save_step: Duration,
     /// Has no backlog.
     own: Load,
     /// The latest report of a leader, with its sender and its arrival.
     report: Option<(NodeId, Instant, Load)>,
     /// When this server has last reported, and what it had applied then.
     reported: (Instant, Index),
-    /// When this server has last asked for a snapshot, and how often it has.
-    asked: (Instant, usize),
+    /// When this server has last asked for a snapshot.
+    asked_at: Instant,
     has_backlog: bool,
 }
 
@@ -111,14 +112,15 @@ impl Pace {
     /// Creates the state of a server that has measured nothing.
     pub fn new(stopwatch: Stopwatch) -> Self {
         Self {
+            may_skip: true,
             stopwatch,
             spent: Duration::ZERO,
-            samples: VecDeque::new(),
-            open_sample: Sample::default(),
+            samples: Samples::default(),
+            save_step: Duration::ZERO,
             own: Load::default(),
             report: None,
             reported: (Instant::ZERO, Index::BEFORE_FIRST),
-            asked: (Instant::ZERO, 0),
+            asked_at: Instant::ZERO,
             has_backlog: false,
         }
     }
@@ -167,43 +169,18 @@ impl Pace {
         self.has_backlog
     }
 
-    #[expect(clippy::disallowed_types, reason = "the driver measures what a step takes")]
     fn apply<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
-        let (left, stopwatch) = (SLICE.saturating_sub(self.spent), self.stopwatch);
-        let began = std::time::Instant::now();
+        let (left, elapsed) = (SLICE.saturating_sub(self.spent), self.stopwatch.start());
         let mut new = Sample::default();
         server.apply_while(cx, &mut || {
             new.entries += 1;
-            new.time = match stopwatch {
-                Stopwatch::Real => began.elapsed(),
-                Stopwatch::Simulated(cost) => cost * new.entries,
-            };
+            new.time = elapsed(new.entries);
             new.time < left
         });
         self.spent += new.time;
-        self.add_to_samples(new);
-    }
-
-    fn add_to_samples(&mut self, new: Sample) {
-        let open = &mut self.open_sample;
-        open.entries += new.entries;
-        open.time += new.time;
-        if open.time >= SLICE || open.entries >= SAMPLE_ENTRIES {
-            if self.samples.len() == SAMPLES {
-                self.samples.pop_front();
-            }
-            self.samples.push_back(std::mem::take(open));
-        }
-        let (mut all, mut least_cost) = (self.open_sample, new.mean());
-        for sample in &self.samples {
-            all.entries += sample.entries;
-            all.time += sample.time;
-            least_cost = least_cost.min(sample.mean());
-        }
-        self.own.cost = all.mean();
-        if self.samples.len() == SAMPLES {
-            self.own.least_cost = least_cost;
-        }
+        self.samples.add(new);
+        self.own.cost = self.samples.cost();
+        self.own.least_cost = self.samples.least_cost().min(new.mean());
     }
 
     /// Returns the load of this leader, and reports it while there are entries to apply.
@@ -223,39 +200,44 @@ impl Pace {
         load
     }
 
-    fn maybe_save<S: Service>(&self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    fn maybe_save<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let replica = server.server();
         let saved = replica.saved_state().map_or(0, |(_, up_to)| up_to.get());
         let replay = time_of(replica.applied().get().saturating_sub(saved), self.own.least_cost);
-        let limit = MAX_REPLAY + time_for_state(server, REPLAY_PER_BYTE_NS);
-        if replay > limit
+        if replay > MAX_REPLAY + REPLAY_PER_SAVE * self.time_to_save(server)
             && replica.snapshot_error().is_none()
             && replica.can_save(cx.now, &*cx.disk)
         {
+            let elapsed = self.stopwatch.start();
             server.save(cx);
+            self.save_step = elapsed(0);
         }
     }
 
-    /// Asks the others in turn for a snapshot that covers half of the backlog or more.
+    /// Asks the leader for a snapshot that covers half of the backlog or more. Another follower
+    /// won't do: if it has diverged, its state would spread.
     fn maybe_ask_for_snapshot<S: Service>(&mut self, server: &Server<S>, cx: &mut Cx<'_, S>) {
-        let (replica, (asked_at, count)) = (server.server(), self.asked);
-        let limit = MAX_BACKLOG + time_for_state(server, BACKLOG_PER_BYTE_NS);
-        let is_long = time_of(replica.backlog(), self.own.least_cost) > limit;
-        let others = replica.other_voters();
-        if is_long && cx.now >= asked_at + ASK_INTERVAL && !others.is_empty() {
-            self.asked = (cx.now, count + 1);
+        let replica = server.server();
+        let limit = MAX_BACKLOG + BACKLOG_PER_SAVE * self.time_to_save(server);
+        if time_of(replica.backlog(), self.own.least_cost) > limit
+            && self.may_skip
+            && cx.now >= self.asked_at + ASK_INTERVAL
+            && let Some(leader) = server.leader().filter(|it| *it != cx.me)
+        {
+            self.asked_at = cx.now;
             let wanted = Index::new(replica.applied().get() + replica.backlog() / 2);
-            cx.send(others[count % others.len()], Message::Part(PartMessage::Wanted(wanted)));
+            cx.send(leader, Message::Part(PartMessage::Wanted(wanted)));
         }
+    }
+
+    /// Returns about how long it takes to save the state.
+    fn time_to_save<S: Service>(&self, server: &Server<S>) -> Duration {
+        let bytes = server.server().saved_state().map_or(0, |(manifest, _)| manifest.bytes);
+        self.save_step.max(Duration::from_nanos(bytes.saturating_mul(SAVE_PER_BYTE_NS)))
     }
 }
 
 /// Returns how long this many entries take.
 pub fn time_of(entries: u64, cost: Duration) -> Duration {
     cost.saturating_mul(u32::try_from(entries).unwrap_or(u32::MAX))
-}
-
-fn time_for_state<S: Service>(server: &Server<S>, per_byte_ns: u64) -> Duration {
-    let bytes = server.server().saved_state().map_or(0, |(manifest, _)| manifest.bytes);
-    Duration::from_nanos(bytes.saturating_mul(per_byte_ns))
 }

@@ -56,7 +56,7 @@ pub struct Throttle<T> {
 }
 
 struct Period {
-    end: Instant,
+    began: Instant,
     most_under_way: usize,
     has_answers: bool,
 }
@@ -72,7 +72,7 @@ impl<T> Throttle<T> {
             window: FIRST_WINDOW,
             under_way: 0,
             stuck: 0,
-            period: Period { end: Instant::ZERO, most_under_way: 0, has_answers: false },
+            period: Period { began: Instant::ZERO, most_under_way: 0, has_answers: false },
         }
     }
 
@@ -88,14 +88,13 @@ impl<T> Throttle<T> {
     pub fn update(&mut self, load: Option<Load>, now: Instant) {
         (self.load, self.updated_at) = (load.unwrap_or_default(), now);
         self.open_since = load.map(|_| self.open_since.unwrap_or(now));
-        if now < self.period.end {
+        let end = self.end_of_period();
+        if now < end {
             return;
         }
-        // An entry can take longer than a period.
-        let end = now + self.period().max(self.load.cost.min(self.timeout));
-        let next = Period { end, most_under_way: self.under_way, has_answers: false };
+        let next = Period { began: now, most_under_way: self.under_way, has_answers: false };
         let last = std::mem::replace(&mut self.period, next);
-        let is_after_pause = now > last.end + self.period() && self.under_way == 0;
+        let is_after_pause = now > end + self.period() && self.under_way == 0;
         let used = if is_after_pause { 0 } else { last.most_under_way };
         self.window = self.window.min(2 * used).max(FIRST_WINDOW);
         if !last.has_answers {
@@ -105,6 +104,11 @@ impl<T> Throttle<T> {
 
     fn period(&self) -> Duration {
         PERIOD.min(self.timeout / PERIODS_PER_TIMEOUT)
+    }
+
+    /// An entry can take longer than a period.
+    fn end_of_period(&self) -> Instant {
+        self.period.began + self.period().max(self.load.cost.min(self.timeout))
     }
 
     /// Returns the size of the window.
@@ -150,8 +154,10 @@ impl<T> Throttle<T> {
         if now < since.max(self.open_since?) + self.period() {
             return None;
         }
-        let time = (self.timeout / 2).saturating_sub(self.load.backlog);
-        if time.is_zero() || self.waiting.len() > entries_in(time, self.load.least_cost).max(1) {
+        let Load { cost, least_cost, backlog } = self.load;
+        let in_log = if backlog.is_zero() { 0 } else { entries_in(backlog, cost) };
+        let places = entries_in(self.timeout / 2, least_cost).max(1).saturating_sub(in_log);
+        if self.waiting.len() > places {
             return self.waiting.pop_back().map(|(_, call)| (call, Refusal::Busy));
         }
         None
@@ -174,7 +180,7 @@ impl<T> Throttle<T> {
             return Some(deadline);
         }
         let excess = self.load.backlog.saturating_sub(2 * self.period());
-        let mut next = deadline.min(self.period.end);
+        let mut next = deadline.min(self.end_of_period());
         if !excess.is_zero() {
             next = next.min(self.updated_at + excess.clamp(Duration::from_millis(1), PERIOD));
         }
@@ -191,4 +197,19 @@ impl<T> Throttle<T> {
 fn entries_in(time: Duration, cost: Duration) -> usize {
     let entries = time.as_nanos().checked_div(cost.as_nanos());
     entries.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX)
+}
+
+#[test]
+fn only_a_cost_that_all_samples_show_refuses_calls_early() {
+    let (ms, timeout) = (Duration::from_millis, Duration::from_secs(5));
+    for (least_cost, backlog, refused) in [(0, 2_600, 0), (200, 2_600, 20), (200, 400, 10)] {
+        let mut throttle = Throttle::new(timeout);
+        let load = Load { cost: ms(200), least_cost: ms(least_cost), backlog: ms(backlog) };
+        throttle.update(Some(load), Instant::ZERO);
+        for call in 0..20 {
+            throttle.add(call, Instant::ZERO);
+        }
+        let count = std::iter::from_fn(|| throttle.next_refused(Instant::ZERO + PERIOD)).count();
+        assert_eq!(count, refused, "{load:?}");
+    }
 }

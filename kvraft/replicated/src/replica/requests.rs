@@ -230,6 +230,10 @@ impl<M: Machine> Requests<M> {
         if let Some(op) = self.duties.next_raise::<M>(self.status.level, cx.now) {
             self.calls.add(op, None, Waiter::Raise, cx.now);
         }
+        if let Some(pace) = &mut self.calls.pace {
+            // The leader may be the server whose state is wrong.
+            pace.may_skip = self.status.difference.is_none();
+        }
         self.calls.advance(clients, server, cx, status);
         self.has_ended = server.server().has_stopped() || self.reason_to_stop().is_some();
         self.take_results(cx.now);

@@ -148,9 +148,7 @@ pub fn check_order(index: u64, least: u64) -> Result<(), String> {
 }
 
 fn done_although_refused(index: u64, error: &Error) -> String {
-    format!(
-        "an operation is done, although its call says that nothing was\nentry {index} has got {error:?}"
-    )
+    format!("a refused operation is done\nthe call of entry {index} has got {error:?}")
 }
 
 /// Compares what two servers have made of one entry.

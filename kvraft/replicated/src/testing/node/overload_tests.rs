@@ -160,3 +160,38 @@ fn a_cluster_that_restarts_applies_little_again() {
     let tally = cluster.offer(&[], 0, 3 * SECOND / 2);
     assert!(SERVER_IDS.iter().all(|it| cluster.count(*it) >= count) && tally.most_in_a_step == 2);
 }
+
+#[test]
+fn a_follower_takes_no_snapshot_while_the_servers_differ() {
+    let mut cluster = Cluster::new([COST; 3]);
+    let [leader, wrong, late] = SERVER_IDS;
+    for server in [leader, wrong] {
+        let id = server.index() as u64 + 1;
+        cluster
+            .world
+            .poke(server, |it, _| it.server.unrecorded_service().machine.machine.0 = id << 32);
+    }
+    cluster.offer(&[leader], PEAK / 2, 25 * SECOND);
+    assert!(cluster.status(late).difference.is_some());
+    cluster.world.pause(late);
+    cluster.offer(&[leader], PEAK, 2 * SECOND);
+    cluster.world.resume(late);
+    cluster.offer(&[leader], PEAK, 2 * SECOND);
+    assert!(cluster.count(late) < 1 << 32 && cluster.skips() == 0);
+}
+
+#[test]
+fn followers_can_skip_one_after_the_other_and_take_only_the_state_of_the_leader() {
+    let mut cluster = Cluster::new([COST; 3]);
+    let [leader, first, second] = SERVER_IDS;
+    cluster.offer(&[leader], PEAK, SECOND / 2);
+    cluster.world.poke(second, |it, _| it.server.unrecorded_service().machine.machine.0 = 1 << 32);
+    for late in [first, first, second] {
+        cluster.world.pause(late);
+        cluster.offer(&[leader], 2 * PEAK, SECOND);
+        cluster.world.resume(late);
+        cluster.offer(&[leader], 2 * PEAK, SECOND / 2);
+        let counts = SERVER_IDS.map(|it| cluster.count(it));
+        assert!(counts[leader.index()].abs_diff(counts[late.index()]) < PEAK / 2, "{counts:?}");
+    }
+}

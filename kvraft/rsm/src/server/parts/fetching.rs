@@ -227,7 +227,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
                     self.parts.asked_at = None;
                     self.save(cx);
                 } else {
-                    self.on_part_read(cx.now);
+                    self.on_part_fetched(from, cx.now);
                 }
                 cx.send(from, Message::Part(PartMessage::Part { set, number, part }));
             }

@@ -9,7 +9,7 @@
 //! 3. Raft hands over the entries after the damaged snapshot. The service skips those that it
 //!    already has. After the last of them, Raft gets the new snapshot.
 //!
-//! A [paced](crate::Gateway::pace) server also does it to *skip* a long backlog. Under full load,
+//! A [paced](crate::Gateway::pace) follower also does it to *skip* a long backlog. Under full load,
 //! it would never catch up by applying entries. Its driver asks for the snapshot. The server goes
 //! on applying while it fetches the parts, and then loads them as if Raft had installed them.
 
@@ -81,7 +81,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
         match (self.saved_state(), self.raft_snapshot()) {
             (Some((manifest, up_to)), Some(last)) if up_to >= wanted && up_to == last.index => {
-                self.on_part_read(cx.now);
+                if !self.host.is_paced() {
+                    self.on_part_read(cx.now);
+                }
                 match self.raft.members(up_to) {
                     Some(list) => Control::Offer(last, manifest, list.clone()).send(cx, to),
                     None => cx.send(to, Message::Part(PartMessage::Offer(last, manifest))),
@@ -111,12 +113,18 @@ impl<S: Service, R: Consensus> Server<S, R> {
         };
         if is_wanted && self.may_be_server(from) && manifest.parts > 0 {
             self.fetch(cx, from, last, manifest, list);
+            if self.host.is_paced() {
+                // The source needs the hold before the first request for a part.
+                self.track_catch_up(cx);
+            }
         }
     }
 
-    /// Returns whether an entry is in the backlog of a paced server.
+    /// Returns whether an entry is in the backlog of a paced follower. A leader would send no
+    /// heartbeats while it loads.
     pub(super) fn can_skip_to(&self, last: LogId) -> bool {
         self.host.is_paced()
+            && self.leading_term.is_none()
             && !self.is_loading()
             && self.applied.max(self.entries.last_piece) < last.index
             && last.index <= self.raft.status().commit

@@ -116,6 +116,16 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.parts.asked_at = Some(now);
     }
 
+    /// Keeps the parts of the latest snapshot, because another server fetches them. A paced server
+    /// must save often, so it keeps them only as long as that server's hold does, if there is one.
+    pub(super) fn on_part_fetched(&mut self, by: NodeId, now: Instant) {
+        if self.host.is_paced() && self.parts.retention.holds.contains_key(&by) {
+            self.parts.asked_at.get_or_insert(Instant::ZERO);
+        } else {
+            self.on_part_read(now);
+        }
+    }
+
     /// Returns the last server for which this leader or source has stopped keeping entries, because
     /// the log was too long or the disk full. The number counts these events.
     #[doc(hidden)]
