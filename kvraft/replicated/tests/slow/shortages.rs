@@ -125,7 +125,7 @@ fn goes_on_serving(begin: fn() -> Shortage, cause: &str) {
     assert_eq!(logs::all().iter().filter(|it| it.contains(cause)).count(), 1, "{:?}", logs::all());
     drop(shortage);
     get(servers[0].backup(cluster.path(9)));
-    check(&cluster, servers, &Vec::from_iter(0..100));
+    check(&cluster, servers, &(0..100).collect::<Vec<_>>());
 }
 
 fn stops_while_its_snapshot_waits() {
