@@ -43,7 +43,7 @@ pub fn check_persister<P: Persister>(
         if is_last {
             let end = model.current.log().end;
             model.write(&mut disk, Write::Append(end, bytes(&mut rng, COMMAND_LIMIT + 9)))?;
-            model.write(&mut disk, Write::Snapshot(bytes(&mut rng, 65 << 20)))?;
+            model.write(&mut disk, Write::SaveSnapshot(bytes(&mut rng, 65 << 20)))?;
         } else {
             for _ in 0..rng.below(8) {
                 model.write(&mut disk, Write::random(&mut rng, &model.current))?;
@@ -73,8 +73,8 @@ impl std::error::Error for PersisterError {}
 
 /// A call that changes a disk.
 enum Write {
-    State(Vec<u8>),
-    Snapshot(Vec<u8>),
+    SaveState(Vec<u8>),
+    SaveSnapshot(Vec<u8>),
     Append(u64, Vec<u8>),
     Truncate(u64),
     Trim(u64),
@@ -88,8 +88,8 @@ impl Write {
         // Indexes get ever more digits, and at last need more than 32 bits.
         let far = log.end + rng.below(log.end.min(1 << 32) * 8);
         match rng.below(20) {
-            0..3 => Self::State(bytes),
-            3..5 => Self::Snapshot(bytes),
+            0..3 => Self::SaveState(bytes),
+            3..5 => Self::SaveSnapshot(bytes),
             5 => Self::Truncate(inside + rng.below(2)),
             6 => Self::Trim(inside.saturating_sub(rng.below(3))),
             7 if rng.chance(1, 2) => Self::Trim(far),
@@ -101,8 +101,8 @@ impl Write {
 
     fn apply(&self, disk: &mut dyn Persister) {
         match self {
-            Self::State(bytes) => disk.save_state(bytes),
-            Self::Snapshot(bytes) => disk.save_snapshot(bytes),
+            Self::SaveState(bytes) => disk.save_state(bytes),
+            Self::SaveSnapshot(bytes) => disk.save_snapshot(bytes),
             Self::Append(index, record) => disk.append(*index, record),
             Self::Truncate(from) => disk.truncate(*from),
             Self::Trim(below) => disk.trim(*below),
@@ -113,8 +113,8 @@ impl Write {
 impl fmt::Display for Write {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::State(bytes) => write!(f, "save_state({} bytes)", bytes.len()),
-            Self::Snapshot(bytes) => write!(f, "save_snapshot({} bytes)", bytes.len()),
+            Self::SaveState(bytes) => write!(f, "save_state({} bytes)", bytes.len()),
+            Self::SaveSnapshot(bytes) => write!(f, "save_snapshot({} bytes)", bytes.len()),
             Self::Append(index, record) => write!(f, "append({index}, {} bytes)", record.len()),
             Self::Truncate(from) => write!(f, "truncate({from})"),
             Self::Trim(below) => write!(f, "trim({below})"),
