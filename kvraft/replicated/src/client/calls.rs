@@ -21,6 +21,10 @@ use std::time::Duration;
 /// leaves room for the others.
 const MAX_SHARE: usize = 16;
 
+/// With no more calls than this, slow replies are taken for a fault and not for overload. A call
+/// then keeps trying until its deadline.
+const FEW_CALLS: usize = 64;
+
 const TOO_LATE: &str = "the cluster has more calls than it can apply, and this one couldn't get \
     its reply in time: send fewer ones, or try again later";
 
@@ -255,9 +259,11 @@ impl Calls {
         while to.has_room()
             && let Some(tag) = self.queues.get_mut(&target).and_then(|it| it.ready.pop_first())
         {
+            let may_be_overloaded =
+                to.service == Service::Machine && self.running.len() > FEW_CALLS;
             let running = self.running.get_mut(&tag).expect("a queued call is running");
-            let is_too_late = to.service == Service::Machine
-                && running.is_too_late(self.queues[&target].latency, now);
+            let is_too_late =
+                may_be_overloaded && running.is_too_late(self.queues[&target].latency, now);
             running.sent_at = now;
             let call = &mut running.call;
             if is_too_late {
