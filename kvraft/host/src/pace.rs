@@ -136,7 +136,7 @@ impl Pace {
             self.maybe_save(server, cx);
             self.maybe_ask_for_snapshot(server, cx);
         }
-        for (from, envelope) in server.take_reports(Envelope::LOAD) {
+        for (from, envelope) in server.take_loads() {
             if let Ok((load, _)) = labgob::decode_prefix(&envelope.body) {
                 self.report = Some((from, cx.now, load));
             }

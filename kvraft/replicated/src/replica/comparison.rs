@@ -98,7 +98,7 @@ impl Comparison {
         wants_format_2: bool,
     ) {
         let mut has_news = false;
-        for (from, envelope) in server.take_reports(Envelope::REPORT) {
+        for (from, envelope) in server.take_reports() {
             if let Ok((report, _)) = labgob::decode_prefix(&envelope.body) {
                 self.on_report(from, report, used_initial_state(server), cx.now);
                 has_news = true;

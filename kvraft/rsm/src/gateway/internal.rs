@@ -175,9 +175,12 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         self.after_step(cx);
     }
 
-    /// Returns the new messages of one kind for the driver: [`Envelope::LOAD`] or
-    /// [`Envelope::REPORT`]. Call it after each step.
-    pub fn take_reports(&mut self, kind: u32) -> Vec<(NodeId, Envelope)> {
+    /// Returns the new [loads](Envelope::LOAD) of leaders. Call it after each step.
+    pub fn take_loads(&mut self) -> Vec<(NodeId, Envelope)> {
+        self.take_envelopes(Envelope::LOAD)
+    }
+
+    fn take_envelopes(&mut self, kind: u32) -> Vec<(NodeId, Envelope)> {
         self.server.reports.extract_if(.., |(_, it)| it.kind == kind).collect()
     }
 
@@ -205,6 +208,11 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         let op = OnceOp { session: SessionId::OWN, seq: Seq::default(), op };
         let _ = self.server.propose_internal(cx, op);
         self.after_step(cx);
+    }
+
+    /// Returns the new [reports](Envelope::REPORT) of other servers. Call it after each step.
+    pub fn take_reports(&mut self) -> Vec<(NodeId, Envelope)> {
+        self.take_envelopes(Envelope::REPORT)
     }
 
     /// Tells the followers at once what is committed, if this server leads.
