@@ -205,13 +205,18 @@ fn outlasts_random_shortages() {
         let absent = rng.below(3) as usize;
         let (writer, is_done) = (servers[(absent + 1) % 3].clone(), AtomicBool::new(false));
         let write = || {
-            let is_written = |key: &u64| {
-                let mut call = writer.call((*key, "x".repeat(30_000)));
+            let mut written = Vec::new();
+            for key in (round << 32..).take(2000) {
+                if is_done.load(Relaxed) {
+                    break;
+                }
+                let mut call = writer.call((key, "x".repeat(30_000)));
                 thread::sleep(Duration::from_millis(5));
-                call.wait_timeout(Duration::from_secs(1)) == Some(Ok(()))
-            };
-            let keys = (round << 32..).take(2000).take_while(|_| !is_done.load(Relaxed));
-            keys.filter(is_written).collect::<Vec<_>>()
+                if call.wait_timeout(Duration::from_secs(1)) == Some(Ok(())) {
+                    written.push(key);
+                }
+            }
+            written
         };
         thread::scope(|scope| {
             let written = scope.spawn(write);

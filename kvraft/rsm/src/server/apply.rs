@@ -35,8 +35,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         cost
     }
 
-    /// Returns whether Raft has nothing to hand over but entries that a [paced](Host::is_paced)
-    /// server's service hasn't applied.
+    /// Returns whether the driver decides when to go on. A [paced](Host::is_paced) server takes
+    /// only snapshots by itself, and the entries that its state already has.
     #[inline]
     fn leaves_entries_to_driver(&self) -> bool {
         self.host.is_paced()
