@@ -139,7 +139,7 @@ spec:
                     app.kubernetes.io/component: server
       containers:
         - name: kvraft
-          image: "kvraft:0.7.0"
+          image: "kvraft:0.8.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -256,7 +256,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backups
-          image: "kvraft:0.7.0"
+          image: "kvraft:0.8.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -325,7 +325,7 @@ spec:
                       app.kubernetes.io/component: backups
           containers:
             - name: backup
-              image: "kvraft:0.7.0"
+              image: "kvraft:0.8.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
