@@ -172,6 +172,7 @@ properties! {
         Term = "term",
         View = "view",
         // New variants come last, so that the others keep their numbers.
+        /// Added in version 0.8.0.
         HalfIsNoMajority = "half is no majority",
     }
 }

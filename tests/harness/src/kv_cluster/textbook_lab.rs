@@ -6,6 +6,7 @@ use kvraft::{client::Clerk, common::Message, rsm::Config, server::Server};
 use labrpc::{Context, NodeId};
 use raft::Consensus;
 
+/// Added in version 0.8.0.
 impl<R: Consensus<Message = raft::Message> + 'static> Lab3 for Server<R> {
     type Message = Message;
     type Server = Server<RecordingRaft<R>>;
