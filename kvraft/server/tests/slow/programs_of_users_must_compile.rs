@@ -15,6 +15,9 @@ mod node;
 #[path = "../../../../tests/released/programs/orders.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod orders;
+#[path = "../../../../tests/released/programs/overload.rs"]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+mod overload;
 #[path = "../../../../tests/released/programs/queue.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod queue;
@@ -27,6 +30,9 @@ mod queue_server;
 #[path = "../../../../tests/released/programs/shelf.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod shelf;
+#[path = "../../../../tests/released/programs/store_admin.rs"]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+mod store_admin;
 
 use std::env;
 use std::io::{BufRead, BufReader, Write};
@@ -122,6 +128,22 @@ fn the_store_in_a_program() {
     let folder = tempfile::tempdir().unwrap();
     let address = format!("127.0.0.1:{}", free_port());
     deadline::run(move || queue_embedded::a_key_of_the_store_expires(folder.path(), &address));
+}
+
+#[test]
+fn groups_in_a_program() {
+    let _promise = Promise("a `StoreAdmin` changes the groups, and keeps its kinds of errors");
+    let folder = tempfile::tempdir().unwrap();
+    let [first, second] = [free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
+    deadline::run(move || {
+        store_admin::a_group_joins_and_leaves(folder.path(), &first, &second).unwrap();
+    });
+}
+
+#[test]
+fn a_slow_machine_in_the_simulator() {
+    let _promise = Promise("a `Machine` can be tested with a slow `apply`, and with bursts");
+    overload::bursts_are_refused_in_part();
 }
 
 /// Starts a store with one server. Also returns its address.
