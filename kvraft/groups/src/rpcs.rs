@@ -110,7 +110,7 @@ struct Rpc {
     pause: Duration,
     /// Whether a copy may be in a log, without an answer.
     is_in_doubt: bool,
-    /// What it ends with at its deadline.
+    /// What it ends with at its deadline, or if a copy is refused while another is in doubt.
     why_unanswered: NoAnswer,
     /// Whether it has waited for a survey, and has heard of no long work since.
     has_surveyed: bool,
@@ -298,9 +298,7 @@ impl Rpcs {
                 return self.repeat_later(now, id, true);
             }
             // An earlier copy may be in the log, and this leader hasn't applied it yet.
-            (Some(Outcome::Full(_)), _) if rpc.is_in_doubt => {
-                Outcome::Unknown(NoAnswer::NoMajority)
-            }
+            (Some(Outcome::Full(_)), _) if rpc.is_in_doubt => Outcome::Unknown(rpc.why_unanswered),
             // These answers are about one copy. Another one may have been done, and its reply can
             // be slower because it is long.
             (Some(it @ (Outcome::Full(_) | Outcome::Unknown(NoAnswer::Forgotten))), _)

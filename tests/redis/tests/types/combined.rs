@@ -362,6 +362,13 @@ fn a_forgotten_write_is_called_so_although_a_server_still_owes_its_answer() {
 }
 
 #[test]
+fn a_forgotten_write_is_called_so_although_a_full_disk_refuses_its_other_copy() {
+    let json = include_str!("forgotten-beside-a-slow-sync.json");
+    let texts = ["has stalled", "w10.1.2^2000 -> -UNKNOWN outcome: the servers remember"];
+    replay(&json.replace(r#""seed": 7024782"#, r#""seed": 27"#), &texts);
+}
+
+#[test]
 fn a_read_is_not_repeated_while_its_long_reply_is_on_its_way() {
     let texts =
         ["copy begins again", "GET {a}0 -> \"w8.1.2^50000\"", "GET {a}0 -> \"w8.1.2^50000\""];
