@@ -4,6 +4,7 @@ use crate::cluster::{Gateways, SERVERS, gateways, next_finished, start_op, with_
 use crate::short_forms::{get, put};
 use kvraft::rsm::{Config, NoAnswer, Reads};
 use kvraft::store::Store;
+use labrpc::Process;
 use std::time::Duration;
 
 #[test]
@@ -65,4 +66,36 @@ fn a_step_answers_only_some_reads_of_a_long_value() {
         world.run_until(Duration::from_secs(1), |world| waiting(world) < before).unwrap();
         assert!(before - waiting(&world) <= 4, "{before} reads waited before the step");
     }
+}
+
+#[test]
+fn a_request_that_the_answer_to_a_roll_call_overtakes_starts_only_if_it_is_wanted() {
+    let mut world = gateways::<Store>(&SERVERS, &Config::default());
+    world.run_for(Duration::from_secs(2));
+    let leader = world.node(SERVERS[0]).unwrap().leader().expect("a leader has been elected");
+    let follower = SERVERS.into_iter().find(|id| *id != leader).expect("there are three servers");
+    let keys = ["first", "withdrawn", "closed", "wanted"];
+    let mut on_link = Vec::new();
+    world.poke(follower, |gateway, cx| {
+        let [first, withdrawn, closed, wanted] =
+            keys.map(|key| (gateway.open(), put(key, vec![7])));
+        let (withdrawn_session, closed_session) = (withdrawn.0, closed.0);
+        for (session, write) in [first, withdrawn, closed, wanted] {
+            gateway.start(&mut cx.nested(&mut on_link), session, write);
+        }
+        gateway.withdraw(withdrawn_session);
+        gateway.close(closed_session);
+    });
+    world.poke(leader, |gateway, cx| gateway.recover(cx.now, Duration::ZERO));
+    // The first request causes the roll call, whose answer arrives before the second request.
+    for (_, request) in on_link {
+        world.poke(leader, |gateway, cx| {
+            gateway.on_message(cx, follower, request);
+            gateway.maybe_call_roll(cx);
+        });
+        world.run_for(Duration::from_millis(100));
+    }
+    let values = world.node(leader).unwrap().server().service().service().values();
+    let is_done = keys.map(|key| values.get(key.as_bytes()).is_some());
+    assert_eq!(is_done, [true, false, false, true]);
 }

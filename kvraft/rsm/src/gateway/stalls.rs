@@ -61,9 +61,8 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         let Some(Ok(asked_at)) = question.map(|it| it.open()) else { return false };
         let mut requests = BTreeSet::new();
         for (session, Session { seq, pending }) in self.sessions.iter().enumerate() {
-            if pending.as_ref().is_some_and(|it| !it.is_withdrawn) {
-                requests.insert((self.client(session), *seq));
-            }
+            let is_wanted = pending.as_ref().is_some_and(|it| !it.is_withdrawn);
+            requests.insert((self.client(session), if is_wanted { *seq } else { seq.next() }));
         }
         let answer = Envelope::new(Envelope::WANTED, &Wanted { asked_at, requests });
         cx.send(leader, Message::Part(answer.into_message()));

@@ -58,6 +58,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     #[inline]
     pub(crate) fn forget_answered(&mut self, now: Instant) {
         self.requests.forget_answered(now);
+        self.roll_call.forget_old_answers(now);
     }
 
     pub(super) fn on_busy(&mut self, now: Instant) {

@@ -68,7 +68,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             && self.requests.keeps_nothing()
             && self.entries.is_empty()
             && !self.remembers_busy()
-            && !self.roll_call.is_recovering()
+            && self.roll_call.is_over()
             && !self.has_stopped()
     }
 

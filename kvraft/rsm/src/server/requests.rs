@@ -102,6 +102,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
             cx.note("already in progress", format_args!("{client:?} {seq:?}"));
             return false;
         }
+        if self.roll_call.drops(&kept, cx.now) && self.service.known_result(&request.op).is_none() {
+            self.drop_request(cx, &kept);
+            return false;
+        }
         if self.leading_term.is_some()
             && let Some(reply) = self.reason_to_refuse(cx, &request.op)
         {

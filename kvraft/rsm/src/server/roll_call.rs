@@ -8,10 +8,15 @@
 //! 1. During a long script, a follower forwards a pop. Its client gives up.
 //! 2. The script ends. The leader reads the pop, which looks new, and starts it.
 //!
-//! A gateway's answer follows all its earlier requests, so the later ones are really new.
+//! The leader keeps each answer for a while, because short messages overtake long ones. Otherwise:
+//!
+//! 1. During a long script, a follower queues twenty large writes. Their clients give up.
+//! 2. The script ends. The leader reads the first write, and asks.
+//! 3. The answer arrives before the other writes, which then look new.
 
 use super::{Cx, Server};
 use crate::envelope::Envelope;
+use crate::requests::Kept;
 use crate::{ClientId, Message, Seq, Service};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, NotLeader};
@@ -25,11 +30,16 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// How long it waits for answers after a stall. Versions up to 0.6.0 give none.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 
+/// How long it keeps an answer after that has come, or has last dropped a request.
+const KEEP_TIME: Duration = Duration::from_secs(1);
+
 /// The body of [`Envelope::WANTED`]. Its fields keep their types and their order.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Wanted {
     /// The body of the question: its time by the leader's clock.
     pub asked_at: Duration,
+    /// The first request that each session wants: the one under way, or else its next one. Version
+    /// 0.7.0 lists only the former.
     pub requests: BTreeSet<(ClientId, Seq)>,
 }
 
@@ -37,6 +47,14 @@ pub(crate) struct Wanted {
 pub(super) struct RollCall {
     asked_at: Option<Instant>,
     recovery: Option<Recovery>,
+    /// The latest answer of each gateway.
+    answers: BTreeMap<NodeId, KeptAnswer>,
+}
+
+#[derive(Clone, Debug)]
+struct KeptAnswer {
+    first_wanted: BTreeMap<ClientId, Seq>,
+    until: Instant,
 }
 
 /// The time after a stall.
@@ -68,8 +86,29 @@ impl Recovery {
 }
 
 impl RollCall {
-    pub fn is_recovering(&self) -> bool {
-        self.recovery.is_some()
+    /// Returns whether no later step depends on a roll call.
+    pub fn is_over(&self) -> bool {
+        self.recovery.is_none() && self.answers.is_empty()
+    }
+
+    #[inline]
+    pub fn forget_old_answers(&mut self, now: Instant) {
+        if !self.answers.is_empty() {
+            self.answers.retain(|_, answer| now < answer.until);
+        }
+    }
+
+    /// Returns whether a request must be dropped, because its gateway has given it up.
+    #[inline]
+    pub fn drops<O>(&mut self, kept: &Kept<O>, now: Instant) -> bool {
+        let Some(answer) = self.answers.get_mut(&kept.node) else { return false };
+        let first_wanted = answer.first_wanted.get(&kept.request.client);
+        let is_given_up = first_wanted.is_some_and(|first| kept.request.seq < *first);
+        if is_given_up {
+            // More such requests may follow on a slow link.
+            answer.until = now + KEEP_TIME;
+        }
+        is_given_up
     }
 
     /// Returns whether no kept request may start. If only those of one gateway waited, the long
@@ -141,9 +180,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
         };
         // If a new request has overtaken the answer, its gateway repeats it.
         for kept in self.requests.take_unwanted(from, &requests, cx.now) {
-            cx.note("drops a request", format_args!("of {:?}", kept.request.client));
-            self.decline(cx, &kept, NotLeader { leader: None });
+            self.drop_request(cx, &kept);
         }
+        let first_wanted = requests.into_iter().collect();
+        self.roll_call.answers.insert(from, KeptAnswer { first_wanted, until: cx.now + KEEP_TIME });
         if let Some(recovery) = &mut self.roll_call.recovery
             && asked_at >= recovery.ask_at.since(Instant::ZERO)
         {
@@ -151,6 +191,12 @@ impl<S: Service, R: Consensus> Server<S, R> {
             return self.end_hold(cx);
         }
         self.after_raft(cx);
+    }
+
+    #[cold]
+    pub(super) fn drop_request<O>(&self, cx: &mut Cx<'_, S, R>, kept: &Kept<O>) {
+        cx.note("drops a request", format_args!("of {:?}", kept.request.client));
+        self.decline(cx, kept, NotLeader { leader: None });
     }
 
     /// Lets the held requests pass the barrier, which they couldn't after the long execution.
