@@ -58,8 +58,7 @@ pub struct Blocking {
 #[derive(Default)]
 pub struct Waiters {
     all: BTreeMap<WaiterId, Waiter>,
-    /// Those whose clients have just left during a try that can't be undone. Any other try must go
-    /// on until it has a result, so that its element can be put back.
+    /// Those whose clients have just left during a try.
     pub to_withdraw: BTreeSet<WaiterId>,
     last_id: WaiterId,
     /// The waiters that have come since the last step.
@@ -147,14 +146,13 @@ impl Waiters {
         self.all.entry(id).or_insert(waiter)
     }
 
-    /// Notes that a client has left. During a try, its waiter stays, to put back what the try gets.
+    /// Notes that a client has left. A try under way is withdrawn. It may have started already, so
+    /// its waiter stays, to put back what the try gets.
     pub fn leave(&mut self, id: WaiterId) {
         let Some(waiter) = self.all.get_mut(&id) else { return };
         if waiter.state == State::Trying {
             waiter.client = None;
-            if !waiter.wait.can_put_back() {
-                self.to_withdraw.insert(id);
-            }
+            self.to_withdraw.insert(id);
         } else {
             self.remove(id);
         }
