@@ -335,7 +335,7 @@ impl Protocol<Store> for Connection {
     }
 
     fn owes_answer(&self) -> bool {
-        self.is_querying()
+        self.awaited_mail() > 0
     }
 
     fn end_input(&mut self) {

@@ -1,5 +1,7 @@
 """Sends the same commands and scripts to kvraft and to Redis 7.2, and compares the replies.
 
+Some pipelines go to kvraft on connections that end at once. All their commands must still run.
+
 With --record, writes some of these commands with the replies of Redis to replies.txt instead.
 `cargo test` replays that file, so record again after a change in the other text files here.
 """
@@ -14,6 +16,8 @@ import random
 import re
 import shlex
 import socket
+import ssl
+import struct
 import subprocess
 import sys
 import tempfile
@@ -61,6 +65,7 @@ LEGEND = """\
 #   :(1..9)         an integer in a range  $"e\\{70}" the letter e, 70 times
 """
 ANY = "any"
+PASSWORD = "secret"
 
 
 class Number(bytes):
@@ -280,10 +285,13 @@ def show(reply):
 
 
 class Client:
-    def __init__(self, port):
+    def __init__(self, port, tls=None):
         for _ in range(600):
             with contextlib.suppress(ConnectionError):
                 self.socket = socket.create_connection(("127.0.0.1", port), 60)
+                self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                if tls:
+                    self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
                 self.input = self.socket.makefile("rb")
                 return
             time.sleep(0.1)
@@ -319,6 +327,50 @@ def ask(port, steps):
     with client.socket, client.input:
         client.socket.sendall(b"".join(encode(words) for words, _ in steps))
         return [client.reply(words, meant) for words, meant in steps]
+
+
+def send_and_end(client, steps, ending):
+    """Sends all steps at once, and ends the connection before their replies come. TLS gets no close_notify."""
+    with client.socket, client.input:
+        client.socket.sendall(b"".join(encode(words) for words, _ in steps))
+        if ending == "reset":
+            client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        elif ending == "half-close":
+            client.socket.shutdown(socket.SHUT_WR)
+            while client.socket.recv(1 << 16):
+                pass
+
+
+def differs_after_endings(seed, our_port, tls, their_port):
+    """Runs a random case in parts. At kvraft, every second part has a connection that ends. Later replies show
+    what its commands have done. Returns whether one differs."""
+
+    def as_steps(*commands):
+        return [(it.split(), [it.split()]) for it in commands]
+
+    case, login = Case(seed), as_steps(f"auth {PASSWORD}")
+    for port, steps in (our_port, login), (their_port, []):
+        ask(port, steps + as_steps("flushall"))
+    for ending, context in itertools.product(["close", "reset", "half-close"], [None, tls]):
+        drawn = [case.step() for _ in range(case.random.choice([0, 3, 100]))]
+        # A blocking command ends its pipeline when the connection ends.
+        left = [it for step in drawn if not BLOCKING.match(step[0][0][0]) for it in step]
+        left += as_steps("select 0", "rpush ended yes")
+        send_and_end(Client(our_port, context), login + left, ending)
+        ask(their_port, left)
+        steps = as_steps("blpop ended 10") + [it for _ in range(100) for it in case.step()]
+        name = f"seed {seed}, after a {ending} {'with' if context else 'without'} TLS"
+        if differs(name, steps, ask(our_port, login + steps)[1:], ask(their_port, steps)):
+            return True
+    return False
+
+
+def compare_endings(our_port, tls, their_port, seeds):
+    """Returns the number of cases that differ. A slow host can stall a server, which then rightly drops commands.
+    So a case has three attempts."""
+    failed = sum(all(differs_after_endings(it, our_port, tls, their_port) for _ in range(3)) for it in seeds)
+    print(f"{failed} of {len(seeds)} cases differ after connections that end")
+    return failed
 
 
 def differs(name, steps, our_replies, their_replies):
@@ -359,10 +411,21 @@ def record(port):
     (HERE / "replies.txt").write_text(text)
 
 
-def start(stack, port, *program):
-    server = subprocess.Popen([*program, "--port", str(port)], stdout=subprocess.DEVNULL)
+def start(stack, *command):
+    server = subprocess.Popen(map(str, command), stdout=subprocess.DEVNULL, env={"RUST_LOG": "error", **os.environ})
     stack.callback(server.wait, 60)
     stack.callback(server.terminate)
+
+
+def start_with_tls(stack, kvraft, port, folder):
+    """Starts a server that takes clients with and without TLS. Returns their settings for TLS."""
+    peers, certificates, password = ["--peers", f"127.0.0.1:{port}"], folder / "certificates", folder / "password"
+    subprocess.run([kvraft, "certificates", *peers, "--out", certificates], check=True, capture_output=True, timeout=60)
+    password.touch(0o600)
+    password.write_text(PASSWORD)
+    access = ["--certificates", certificates, "--password-file", password, "--plain-clients"]
+    start(stack, kvraft, "serve", "--id", 1, *peers, "--data", folder / "data", *access)
+    return ssl.create_default_context(cafile=certificates / "authority.crt")
 
 
 def main():
@@ -373,19 +436,21 @@ def main():
     parser.add_argument("redis", help="redis-server of version 7.2")
     parser.add_argument("--seeds", type=int, default=40, help="how many cases, of about 1,100 commands each")
     parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--port", type=int, default=10101, help="the first of four ports")
+    parser.add_argument("--port", type=int, default=10101, help="the first of five ports")
     given = parser.parse_args()
     version = subprocess.check_output([given.redis, "--version"], text=True, timeout=60)
     if " v=7.2." not in version:
         sys.exit(f"{given.redis} isn't Redis 7.2, whose replies kvraft has: {version.strip()}")
-    *our_ports, their_port = range(given.port, given.port + 4)
+    *our_ports, their_port, tls_port = range(given.port, given.port + 5)
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
         options = shlex.split("--bind 127.0.0.1 --save '' --databases 64 --hz 500 --locale-collate C")
-        start(stack, their_port, given.redis, *options, "--dir", folder)
+        start(stack, given.redis, *options, "--dir", folder, "--port", their_port)
         if given.record:
             return record(their_port)
-        start(stack, given.port, given.kvraft, "--data", folder)
-        return compare(our_ports, their_port, range(given.first, given.first + given.seeds)) > 0
+        start(stack, given.kvraft, "--data", f"{folder}/local", "--port", given.port)
+        tls = start_with_tls(stack, given.kvraft, tls_port, pathlib.Path(folder))
+        seeds = range(given.first, given.first + given.seeds)
+        return compare(our_ports, their_port, seeds) + compare_endings(tls_port, tls, their_port, seeds[::2]) > 0
 
 
 if __name__ == "__main__":

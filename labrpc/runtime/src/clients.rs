@@ -1,4 +1,11 @@
 //! The clients of a node, whatever protocol they speak.
+//!
+//! However a connection ends, the frontend gets all input that has arrived, and the time to handle
+//! it. Otherwise:
+//!
+//! 1. A client sends a pipeline, and closes its connection.
+//! 2. The answer to its first request causes a reset, and the second answer fails.
+//! 3. The other requests never run.
 
 mod extension;
 mod frontend;
@@ -59,7 +66,7 @@ const RETAINED_OUTPUT: usize = 16 << 10;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Open,
-    /// The client has closed its direction. It may still read answers.
+    /// All input is read. The client may still read answers.
     InputEnded,
     /// The connection is closed when all output is sent.
     Closing,
@@ -86,9 +93,35 @@ pub(crate) struct Client {
     is_unread: bool,
     /// Whether output was left after the last attempt to send it.
     is_behind: bool,
+    /// How many bytes of answers were dropped since a write has failed. `None` until then.
+    dropped: Option<usize>,
 }
 
 impl Client {
+    fn queue(&mut self, bytes: &[u8]) {
+        match &mut self.dropped {
+            Some(dropped) => *dropped += bytes.len(),
+            None => self.stream.queue(bytes),
+        }
+    }
+
+    /// Sends up to `limit` bytes. Returns whether the socket would take more of the output.
+    fn send(&mut self, limit: usize, now: Instant) -> bool {
+        if self.dropped.is_some() {
+            return false;
+        }
+        let unsent = self.stream.unsent();
+        let Ok(can_send) = self.stream.flush_some(limit) else {
+            self.dropped = Some(unsent);
+            self.stream.on_broken();
+            return false;
+        };
+        if self.stream.unsent() < unsent {
+            self.sent_at = now;
+        }
+        can_send
+    }
+
     /// Tells the frontend how much output is left. Returns whether the client can stay.
     fn report_unsent<P: Process>(
         &mut self,
@@ -161,6 +194,7 @@ impl Clients {
             has_more: false,
             is_unread: false,
             is_behind: false,
+            dropped: None,
         })
     }
 
@@ -238,7 +272,7 @@ impl Clients {
             match connection.stream.read(buffer) {
                 Ok(None) if connection.stream.is_handshaking() => total += HANDSHAKE_BYTES,
                 Ok(None) => {}
-                Ok(Some(0)) => {
+                Ok(Some(0)) | Err(_) => {
                     connection.state = State::InputEnded;
                     frontend.end_input(client);
                     self.touched.push(client);
@@ -247,10 +281,6 @@ impl Clients {
                     frontend.receive(client, &buffer[..length]);
                     total += length;
                     self.read_later(client);
-                }
-                Err(_) => {
-                    self.connections.remove(client);
-                    frontend.close(client);
                 }
             }
         }
@@ -263,14 +293,14 @@ impl Clients {
 
     /// Returns whether all answers are sent.
     pub fn is_flushed(&self) -> bool {
-        self.connections.iter().all(|(_, connection)| connection.stream.is_flushed())
+        self.connections.iter().all(|(_, it)| it.dropped.is_some() || it.stream.is_flushed())
     }
 
     /// Sends the answers of `frontend`, and the rest of earlier answers.
     pub fn write<P: Process>(&mut self, frontend: &mut impl Frontend<P>, now: Instant) {
         while let Some(Output { client, bytes, close, has_more }) = frontend.next_output() {
             if let Some(connection) = self.connections.get_mut(client) {
-                connection.stream.queue(bytes);
+                connection.queue(bytes);
                 self.unsent_bytes += bytes.len();
                 // `next_output` can return a client twice, the second time without output.
                 connection.has_more |= has_more;
@@ -288,23 +318,28 @@ impl Clients {
         let limit = (SENT_AT_ONCE / touched.len().max(1)).max(MIN_SENT);
         for client in touched {
             let Some(connection) = self.connections.get_mut(client) else { continue };
-            let unsent = connection.stream.unsent();
-            let result = connection.stream.flush_some(limit);
-            if connection.stream.unsent() < unsent {
-                connection.sent_at = now;
-            }
+            let can_send = connection.send(limit, now);
             let is_last = match connection.state {
                 State::Open => false,
                 State::InputEnded => !connection.has_more && frontend.is_answered(client),
                 State::Closing => true,
             };
-            let is_done = is_last && connection.stream.is_flushed();
-            if result.is_err() || is_done || !connection.report_unsent(client, frontend, now) {
+            let is_done = match connection.dropped {
+                None => is_last && connection.stream.is_flushed(),
+                // Its requests may cost as much as those of a client that doesn't read. The server
+                // behind a link repeats its requests elsewhere.
+                Some(dropped) => {
+                    is_last
+                        || dropped > self.max_unsent
+                        || frontend.extension().is_some_and(|it| it.is_link(client))
+                }
+            };
+            if is_done || !connection.report_unsent(client, frontend, now) {
                 self.connections.remove(client);
                 frontend.close(client);
                 continue;
             }
-            if result.is_ok_and(|can_send| can_send) {
+            if can_send {
                 self.touched.push(client);
             }
             if connection.has_more || connection.stream.readable {

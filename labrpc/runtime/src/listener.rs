@@ -158,12 +158,13 @@ impl Listeners {
         self.retry_at.is_some_and(|at| at <= now)
     }
 
-    /// Accepts the next connection that waits, if there is one.
-    pub fn accept(&mut self, now: Instant) -> Option<TcpStream> {
+    /// Accepts the next connection that waits, if there is one. Also returns the address of the
+    /// other side, which a socket forgets at a reset.
+    pub fn accept(&mut self, now: Instant) -> Option<(TcpStream, SocketAddr)> {
         self.retry_at = if self.delayed.is_empty() { None } else { Some(now + RETRY_PAUSE) };
         for socket in &self.sockets {
             match accept(socket) {
-                Ok(socket) => return Some(socket),
+                Ok(accepted) => return Some(accepted),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => {
                     if now >= self.next_warning {
@@ -178,14 +179,14 @@ impl Listeners {
     }
 }
 
-fn accept(listener: &TcpListener) -> io::Result<TcpStream> {
+fn accept(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr)> {
     loop {
         match listener.accept() {
-            Ok((socket, _)) => {
+            Ok((socket, address)) => {
                 let _ = socket.set_nodelay(true);
                 #[cfg(unix)]
                 let _ = notice_loss(&socket);
-                return Ok(socket);
+                return Ok((socket, address));
             }
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => return Err(error),

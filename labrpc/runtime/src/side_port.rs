@@ -168,7 +168,7 @@ impl<C: SideClient> SidePort<C> {
             for _ in 0..PER_ITERATION {
                 let socket = self.listeners.accept(now);
                 self.may_accept = socket.is_some();
-                let Some(socket) = socket else { break };
+                let Some((socket, _)) = socket else { break };
                 // The client may have gone already.
                 let _ = self.admit(socket, now, &mut connect);
             }

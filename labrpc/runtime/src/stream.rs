@@ -170,14 +170,15 @@ impl Stream {
     }
 
     /// Returns the start of the input, if any has arrived, without waiting for an event. The next
-    /// read returns what the caller leaves of it, or the error if the connection has broken.
+    /// read returns what the caller leaves of it, and only then that the connection has ended.
     pub fn look_ahead(&mut self) -> Option<&mut Vec<u8>> {
         let ahead = self.ahead.take().unwrap_or(Ok(Vec::new())).and_then(|mut input| {
             let mut buffer = [0; MAX_AHEAD];
             self.readable = true;
             while input.len() < MAX_AHEAD {
-                match self.read(&mut buffer[..MAX_AHEAD - input.len()])? {
-                    Some(length @ 1..) => input.extend_from_slice(&buffer[..length]),
+                match self.read(&mut buffer[..MAX_AHEAD - input.len()]) {
+                    Ok(Some(length @ 1..)) => input.extend_from_slice(&buffer[..length]),
+                    Err(error) if input.is_empty() => return Err(error),
                     _ => break,
                 }
             }
@@ -273,7 +274,12 @@ impl Stream {
             result.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, explain(&error)));
         // After an error, this tells the other side what is wrong.
         let flushed = self.flush_some(0);
-        result.and(flushed).map(|_| true)
+        result?;
+        // Otherwise there may be input from before the connection broke. The next write fails too.
+        if self.is_handshaking() {
+            flushed?;
+        }
+        Ok(true)
     }
 
     /// Adds bytes to the output. [`flush`](Stream::flush) sends them.
@@ -285,6 +291,13 @@ impl Stream {
     /// [flushed](Stream::is_flushed).
     pub fn output(&mut self) -> &mut Vec<u8> {
         &mut self.output.first
+    }
+
+    /// Drops the output after a write has failed. The input that has arrived can still be read.
+    pub fn on_broken(&mut self) {
+        self.output = Queue::default();
+        self.readable = true;
+        self.half_closed = true;
     }
 
     /// Returns the number of bytes that wait in the output.

@@ -74,15 +74,17 @@ impl Connection {
         self.mailbox.as_ref().map_or(0, |it| it.borrow().pending)
     }
 
-    /// Returns whether the client waits for the answers of the other servers, which come soon.
+    /// Returns whether the client waits for the answers of the other servers.
     pub(crate) fn is_querying(&self) -> bool {
         let mailbox = self.mailbox.as_ref();
         mailbox.is_some_and(|it| matches!(it.borrow().blocked_by, Some(Blocker::Query)))
     }
 
-    /// Closes the connection if it awaits mail, so that a client that may have gone takes no job.
+    /// Ends a blocking command and its connection, so that a client that may have gone takes no
+    /// job. Any other mail comes soon.
     pub(crate) fn stop_waiting(&mut self) {
-        if self.awaited_mail() > 0 && !self.is_querying() {
+        let blocker = self.mailbox.as_ref().and_then(|it| it.borrow().blocked_by);
+        if let Some(Blocker::Waiter(_)) = blocker {
             self.is_closing = true;
             self.close_mailbox();
         }

@@ -17,6 +17,7 @@ mod clients;
 mod databases;
 mod deleted_values;
 mod embedded;
+mod endings;
 #[cfg(feature = "types")]
 mod eviction;
 #[cfg(feature = "types")]

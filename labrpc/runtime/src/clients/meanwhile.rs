@@ -62,10 +62,9 @@ impl Ports<'_> {
         let files = self.clients.places.files.saturating_add(SURPLUS_FILES);
         while self.surplus.len() < MAX_SURPLUS
             && self.clients.len() < files
-            && let Some(socket) = self.listeners.accept(now)
+            && let Some((socket, from)) = self.listeners.accept(now)
         {
-            // The client may have gone already.
-            let (Ok(from), Ok(to)) = (socket.peer_addr(), socket.local_addr()) else { continue };
+            let Ok(to) = socket.local_addr() else { continue };
             let Ok(mut stream) = (self.register)(socket, self.clients.next_number()) else {
                 continue;
             };

@@ -41,7 +41,7 @@ where
         let now = self.state.clock.now();
         self.client_listeners.open_delayed(self.poll.registry(), now);
         for _ in 0..count {
-            let Some(mut socket) = self.client_listeners.accept(now) else { return };
+            let Some((mut socket, address)) = self.client_listeners.accept(now) else { return };
             let certificates = &self.options.certificates;
             let Some(place) = self.clients.admit(&mut self.frontend, now) else {
                 if certificates.is_none() {
@@ -50,22 +50,18 @@ where
                 }
                 continue;
             };
-            let (address, client) = (socket.peer_addr(), self.clients.next_number());
+            let client = self.clients.next_number();
             let local = socket.local_addr();
-            let stream = register(socket, client, &self.options, &self.poll);
-            let added = stream.map(|mut stream| {
-                stream.is_tls_optional = self.clients.is_tls_optional;
-                self.clients.add(stream, now, place)
-            });
-            match (added, address) {
-                (Ok(client), Ok(address)) => self.frontend.open_from(client, address),
-                // It has gone already.
-                (Ok(client), Err(_)) => self.frontend.open(client),
-                (Err(error), _) => {
+            let mut stream = match register(socket, client, &self.options, &self.poll) {
+                Ok(stream) => stream,
+                Err(error) => {
                     warn!(target: LOG, "can't serve a client: {error}");
                     continue;
                 }
-            }
+            };
+            stream.is_tls_optional = self.clients.is_tls_optional;
+            self.clients.add(stream, now, place);
+            self.frontend.open_from(client, address);
             if let (Ok(local), Some(extension)) = (local, self.frontend.extension()) {
                 extension.set_local_address(client, local);
             }

@@ -38,7 +38,7 @@ where
 {
     pub(super) fn accept_servers(&mut self) {
         self.listeners.open_delayed(self.poll.registry(), self.state.clock.now());
-        while let Some(socket) = self.listeners.accept(self.state.clock.now()) {
+        while let Some((socket, _)) = self.listeners.accept(self.state.clock.now()) {
             incoming::evict_if_full(&mut self.incoming);
             let token = tokens::from_server(self.incoming.vacant_key());
             let tls =

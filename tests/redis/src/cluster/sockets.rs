@@ -28,7 +28,7 @@ pub struct Connections {
 #[derive(PartialEq)]
 enum Input {
     Open,
-    /// The client has closed its direction, but there may be bytes to read.
+    /// The client has closed its direction or has gone, but there may be bytes to read.
     Ending,
     Ended,
 }
@@ -98,14 +98,22 @@ impl Connections {
                     client.bytes.extend(&bytes);
                     self.unread.insert(*number);
                 }
-                (Content::End, Some((number, client))) => {
-                    client.input = Input::Ending;
+                (Content::Reset, Some((&number, _)))
+                    if frontend.extension().is_some_and(|it| it.is_link(number)) =>
+                {
+                    self.close(frontend, number);
+                }
+                (end @ (Content::End | Content::Reset), Some((number, client))) => {
+                    if client.input == Input::Open {
+                        client.input = Input::Ending;
+                    }
+                    let is_reset = matches!(end, Content::Reset);
+                    let hangup = if is_reset { Hangup::Reset } else { Hangup::InputEnds };
                     if let Some(extension) = frontend.extension() {
-                        extension.on_hangup(*number, Hangup::InputEnds);
+                        extension.on_hangup(*number, hangup);
                     }
                     self.unread.insert(*number);
                 }
-                (Content::Reset, Some((&number, _))) => self.close(frontend, number),
             }
         }
     }

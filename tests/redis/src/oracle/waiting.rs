@@ -38,7 +38,7 @@ pub(super) fn may_close(facts: &Facts<'_>, conversation: &Conversation, at: usiz
     let has_slow_move = !case.changes.is_empty() && case.limits.piece_ms.is_some();
     let may_miss_message = has_slow_move || facts.has_note(OCCUPIED_LINK);
     let is_subscriber = conversation.requests[..=at].iter().any(Request::is_for_subscribers);
-    let waits = rest[0].timeout().is_some() || rest[0].is_for_subscribers();
+    let waits = rest[0].timeout().is_some();
     earlier.last().is_some_and(|it| it.answer.is_none())
         || facts.excuses(Excuse::HalfClosed, waits && conversation.is_half_closed)
         || facts.excuses(Excuse::Lagging, (waits || is_subscriber) && may_lag)

@@ -117,6 +117,31 @@ fn no_kind_of_write_is_started_after_a_script_if_its_client_has_given_up() {
     }
 }
 
+/// A list that is emptied and put back would lose its TTL.
+#[test]
+fn a_blocking_pop_that_was_given_up_leaves_its_list_untouched() {
+    for ending in ["half_close_after_ms", "leave_after_ms"] {
+        for (case, server) in at_each_server(2_000) {
+            let case = case.at(400, 2, "EXPIRE {a}q 1000").at(500, 2, SLOW_WRITE);
+            sends(case, 600, server, "BLPOP {a}q 0", &json!({ending: 500}))
+                .at(7_000, 2, "PERSIST {a}q")
+                .passes(&["PERSIST {a}q -> 1"]);
+        }
+    }
+}
+
+#[test]
+fn without_a_stall_all_commands_before_the_end_of_a_connection_run() {
+    let pipeline = "APPEND {a}0 a;HELLO 3;LPOP {a}q;SUBSCRIBE c;UNSUBSCRIBE c;APPEND {a}0 b";
+    for ending in [json!("half_close"), json!({"leave_after_ms": 0})] {
+        for (case, server) in at_each_server(0) {
+            sends(case, 500, server, pipeline, &ending)
+                .at(2_000, 2, "GET {a}0")
+                .passes(&[r#"GET {a}0 -> "ab""#]);
+        }
+    }
+}
+
 #[test]
 fn neither_a_slow_read_nor_the_poll_of_an_idle_worker_is_started() {
     for (case, server) in at_each_server(2_000) {
