@@ -7,7 +7,7 @@ use super::address::Address;
 use super::target::{RECEIPT_BYTES, Target, max_value};
 use super::wire::{command, exchange};
 use crate::admin::{self, Admin, finish};
-use crate::client::{Info, has_groups, is_same_cluster, members, number, part};
+use crate::client::{Info, has_groups, is_same_cluster, members, number, part, role};
 use kvraft_server::access::Access;
 use kvraft_store::MAX_VALUE;
 use kvraft_store::slots::{BySlot, slot_of_database};
@@ -16,7 +16,7 @@ use std::slice;
 use std::time::Duration;
 
 /// A server that takes longer counts as down.
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What one server has, and what it can take.
 struct Server {
@@ -79,6 +79,28 @@ impl Group {
         !self.servers.is_empty()
     }
 
+    pub fn voter_addresses(&self) -> impl Iterator<Item = String> {
+        self.voters().map(|it| it.address.clone())
+    }
+
+    /// Returns the servers that answer, and count for a commit.
+    fn voters(&self) -> impl Iterator<Item = &Server> {
+        let is_out = |info| matches!(role(info), "learner" | "rejoins" | "stopped");
+        self.servers
+            .iter()
+            .filter(move |it| !is_out(&it.info) && number(&it.info, "removed") != Some(1))
+    }
+
+    /// Returns how many voters a commit needs.
+    fn majority(&self) -> usize {
+        let voters = self.latest().and_then(|it| number(it, "servers"));
+        voters.map_or(self.servers.len(), |it| it as usize) / 2 + 1
+    }
+
+    pub fn has_majority(&self) -> bool {
+        self.voters().count() >= self.majority()
+    }
+
     pub fn tells_disk_space(&self) -> bool {
         self.servers.iter().any(|it| it.free_disk > Some(0))
     }
@@ -121,9 +143,10 @@ impl Group {
         // is nearly full reports no free space, and takes nothing.
         let on_disk = (added.saturating_sub(deleted) / 2).saturating_mul(5);
         let is_small = |it: &&Server| it.free_disk.is_some_and(|free| free <= on_disk);
-        let small: Vec<_> = self.servers.iter().filter(is_small).collect();
+        let small: Vec<_> = self.voters().filter(is_small).collect();
+        let with_space = self.voters().count() - small.len();
         match small.first() {
-            Some(server) if 2 * small.len() >= self.servers.len() => Err(format!(
+            Some(server) if with_space < self.majority() => Err(format!(
                 "{needs}, and {} more on its disks, but {} has {} to spare. Free some disk space",
                 show(on_disk),
                 server.address,
@@ -225,20 +248,38 @@ pub fn show(bytes: u64) -> String {
     }
 }
 
-#[test]
-fn a_majority_of_the_disks_needs_space_for_the_growth() {
-    let group = |disks: &[u64]| {
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn group(voters: u8, disks: &[u64]) -> Group {
         let server = |free: &u64| Server {
             address: "a:1".into(),
-            info: Info::new(),
+            info: [("servers".into(), voters.to_string())].into(),
             max_value: None,
             free_disk: Some(*free),
         };
         Group { name: "group 1".into(), servers: disks.iter().map(server).collect() }
-    };
-    assert!(group(&[300, 300, 0]).check(100, 0).is_ok());
-    assert!(group(&[300, 200, 200]).check(100, 0).is_err());
-    assert!(group(&[300, 200, 200]).check(100, 50).is_ok());
-    assert!(group(&[300, 200]).check(100, 0).is_err(), "the third server is down");
-    assert!(group(&[0]).check(100, 100).is_err(), "the disk is nearly full");
+    }
+
+    #[test]
+    fn a_majority_of_the_disks_needs_space_for_the_growth() {
+        assert!(group(3, &[300, 300, 0]).check(100, 0).is_ok());
+        assert!(group(3, &[300, 200, 200]).check(100, 0).is_err());
+        assert!(group(3, &[300, 200, 200]).check(100, 50).is_ok());
+        assert!(group(3, &[300, 200]).check(100, 0).is_err(), "the third server is down");
+        assert!(group(1, &[0]).check(100, 100).is_err(), "the disk is nearly full");
+    }
+
+    #[test]
+    fn the_majority_is_one_of_all_voters() {
+        assert!(group(5, &[300, 300, 200]).check(100, 0).is_err());
+        assert!(group(5, &[300, 300, 300, 200]).check(100, 0).is_ok());
+        assert!(group(5, &[300; 3]).has_majority() && !group(5, &[300; 2]).has_majority());
+        for field in ["learner", "rejoining", "stopped", "removed"] {
+            let mut group = group(3, &[300, 300, 200]);
+            group.servers[0].info.insert(field.into(), "1".into());
+            assert!(group.check(100, 0).is_err(), "{field}");
+        }
+    }
 }

@@ -133,3 +133,30 @@ fn a_writer_sees_the_disks_and_replaces_a_database_with_a_larger_one() {
     let (is_success, output) = run(&format!("{restore} --password-file {writer}"));
     assert!(is_success && output.trim() == "keys copied: 2", "{output}");
 }
+
+#[test]
+fn each_server_must_take_the_flush_and_the_longest_value() {
+    let machine = Machine::new();
+    let [users, password, file] = ["users", "password", "file"].map(|it| machine.path(it));
+    let text =
+        "[a]\npassword = 'a'\nrole = 'admin'\n[w]\npassword = 'w'\nrole = 'write'\nflush = false";
+    std::fs::write(&users, text).unwrap();
+    let start = |id| {
+        let limit = if id == 3 { "--max-input=200KB" } else { "--max-input=1GB" };
+        KillOnDrop(machine.start(id, &["--users-file", &users, limit]))
+    };
+    let _servers = [1, 2, 3].map(start);
+    std::fs::write(&password, "a").unwrap();
+    let (peers, login) = (machine.peers(), format!("--password-file {password}"));
+    succeeds(&format!("status --wait 1m {peers} {login}"), "");
+    let mut client = machine.client(1);
+    client.expect(&[("AUTH a", "OK")]);
+    assert!(wait_for(60, || client.ask("SETRANGE a 600000 x") == "600001"));
+    assert!(wait_for(60, || run(&format!("backup {file} {peers} {login}")).0));
+    let address = machine.address(1);
+    let restore = format!("restore {file} --database 0 --replace {login} --cluster {address}");
+    fails(&restore, &format!("{} answers: OOM", machine.address(3)));
+    std::fs::write(&password, "w").unwrap();
+    let (_, output) = run(&restore);
+    assert!(output.contains("NOPERM") && output.contains("Nothing has changed"), "{output}");
+}

@@ -5,16 +5,18 @@ use crate::admin;
 use crate::client::has_groups;
 use crate::output::warn;
 use crate::transfer::Direction;
-use crate::transfer::capacity::Capacity;
+use crate::transfer::address::Address;
+use crate::transfer::capacity::{Capacity, TIMEOUT};
 use crate::transfer::copy::Copier;
 use crate::transfer::report::TransferReport;
 use crate::transfer::tally::Tally;
-use crate::transfer::target::Target;
-use crate::transfer::wire::command;
+use crate::transfer::target::{BATCH_BYTES, Target};
+use crate::transfer::wire::{Reply, command, exchange};
+use kvraft_resp::ErrorReply;
 use kvraft_server::access::Access;
 use kvraft_store::slots::{SLOTS, slot_of, slot_of_database};
 use kvraft_store::{MAX_VALUE, OVERHEAD};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// `deletes` says whether the selected database has keys that the restore will delete.
 pub fn check(
@@ -35,10 +37,17 @@ pub fn check(
         admin::wait_for_rest(&mut admin::connect(access)?, &target.link.addresses())?;
     }
     let capacity = Capacity::ask(target, access)?;
-    let mut deleted = 0;
+    let (mut deleted, mut servers) = (0, BTreeSet::from_iter(target.link.addresses()));
     for (number, added) in bytes_by_group(shares, &capacity, database, target.is_split) {
         let group = capacity.groups.get(&number).filter(|it| it.answers());
         let group = group.ok_or("some servers don't tell their limits: see 'kvraft status'")?;
+        if deletes && !group.has_majority() {
+            return Err(format!(
+                "no majority of {} answers: see 'kvraft status', or name more in --cluster",
+                group.name
+            ));
+        }
+        servers.extend(group.voter_addresses());
         let present = match group.size_of(database.into()) {
             Some(bytes) => bytes,
             None => measure_database(target, &capacity, number)?,
@@ -59,9 +68,16 @@ pub fn check(
             share.longest_string, target.max_value
         ));
     }
-    let mut added = shares.iter().map(|it| it.bytes).sum();
+    let mut added: u64 = shares.iter().map(|it| it.bytes).sum();
     if deletes {
-        added += rehearse(shares, target)?;
+        let step = rehearse(shares, target)?;
+        let longest = shares.iter().map(|it| it.longest_string).fold(step, usize::max);
+        let length = longest.max(added.min(BATCH_BYTES as u64) as usize).min(target.max_value);
+        for server in servers {
+            probe(&server, access, database, length)?;
+        }
+        // After a large step, a complete collection still has its temporary name.
+        added += if step > 0 { target.temp_key.len() as u64 } else { 0 };
     }
     capacity.fit_database(target, database.into(), added, deleted)
 }
@@ -113,8 +129,8 @@ fn measure_database(target: &mut Target, capacity: &Capacity, group: u32) -> Res
 }
 
 /// Goes through the copy without its writes. Fails if a temporary server can't start, or if the
-/// target would refuse a key. Returns how many bytes the copy needs beyond its result.
-fn rehearse(shares: &[Share], target: &mut Target) -> Result<u64, String> {
+/// target would refuse a key. Returns the size of the longest step that runs without the script.
+fn rehearse(shares: &[Share], target: &mut Target) -> Result<usize, String> {
     let report = std::mem::replace(&mut target.report, TransferReport::new(Direction::Import));
     target.tally = Some(Tally::default());
     target.replace = true;
@@ -133,15 +149,24 @@ fn rehearse(shares: &[Share], target: &mut Target) -> Result<u64, String> {
         trial.print_left_out()?;
         return Err("the store wouldn't take all of its keys".into());
     }
-    let longest = shares.iter().map(|it| it.longest_string).fold(tally.longest_step, usize::max);
-    if longest > MAX_VALUE {
-        // No server tells its `--max-command`. With `XX`, this probe stores nothing.
-        let value = vec![0_u8; longest.min(target.max_value)];
-        let reply = target.link.ask(command!["SET", target.temp_key, value, "XX"])?;
-        if reply.code() == Some("ERR") {
-            target.link.accepted(reply)?;
-        }
-    }
-    // After a large step, a complete collection still has its temporary name.
-    Ok(if tally.longest_step > 0 { target.temp_key.len() as u64 } else { 0 })
+    Ok(tally.longest_step)
+}
+
+/// Fails if a server answers, but refuses a flush or a value of this length. No server tells its
+/// `--max-command`, its `--max-input` or a user's rights, so this queues both, without `EXEC`.
+fn probe(server: &str, access: &Access, database: u8, length: usize) -> Result<(), String> {
+    let address =
+        Address::of_cluster(server.into(), access.certificates.clone(), access.password()?);
+    let Ok(mut client) = address.open(TIMEOUT) else { return Ok(()) };
+    let begin = [command!["SELECT", database.to_string()], command!["MULTI"], command!["FLUSHDB"]];
+    let Ok(mut replies) = exchange(&mut client, &begin, MAX_VALUE) else { return Ok(()) };
+    replies.retain(|it| it.code() == Some("NOPERM"));
+    let set = exchange(&mut client, &[command!["SET", "k", vec![0; length]]], MAX_VALUE);
+    replies.extend(set.map_err(|why| format!("{server} takes no value of {length} bytes: {why}"))?);
+    // Other errors pass, or end with the flush.
+    let is_final = |it: &&Reply| {
+        matches!(it.code(), Some("NOPERM" | "ERR")) || it.known_error() == Some(ErrorReply::Crowded)
+    };
+    let error = replies.iter().filter(is_final).find_map(Reply::error);
+    error.map_or(Ok(()), |error| Err(format!("{server} answers: {error}")))
 }
