@@ -1,5 +1,7 @@
 //! Makes the certificates of a cluster.
 
+use crate::folder_lock::FolderLock;
+use crate::journal::rename_durably;
 use crate::lookup::plain_host;
 use crate::tls::{ANY_SERVER, AUTHORITY, Certificates, file_names, server_name};
 use rcgen::{
@@ -8,12 +10,16 @@ use rcgen::{
 use rcgen::{IsCa, KeyPair, KeyUsagePurpose, date_time_ymd};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::Path;
 
 /// The certificates are valid until the end of this year. Nothing renews them, and a cluster must
 /// not stop because of a date.
 pub const LAST_YEAR: i32 = 2125;
+
+/// The name of the authority's certificate until all other files are written. No server can use
+/// these files until then, so the next attempt may replace them.
+const UNFINISHED: &str = "authority.crt.unfinished";
 
 /// Makes an authority, and a certificate and a key for each server. `hosts` has, for each server,
 /// the names and addresses by which clients may reach it.
@@ -39,15 +45,13 @@ impl Certificates {
 }
 
 fn create(folder: &Path, hosts: &BTreeMap<u16, Vec<String>>) -> Result<(), String> {
-    fs::create_dir_all(folder)
-        .map_err(|error| format!("can't create {}: {error}", folder.display()))?;
     let failed = |error: rcgen::Error| format!("can't make a certificate: {error}");
     let mut authority = parameters(&[], "authority").map_err(failed)?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let key = KeyPair::generate().map_err(failed)?;
     let authority = CertifiedIssuer::self_signed(authority, key).map_err(failed)?;
-    let mut files = vec![(AUTHORITY.to_string(), authority.pem(), 0o644)];
+    let mut files = vec![(UNFINISHED.to_string(), authority.pem(), 0o644)];
     // Clients on the server's own machine use the last two names.
     let common = [ANY_SERVER, "localhost", "127.0.0.1"].map(String::from);
     for (&number, hosts) in hosts {
@@ -65,10 +69,37 @@ fn create(folder: &Path, hosts: &BTreeMap<u16, Vec<String>>) -> Result<(), Strin
         files.push((certificate_file, certificate.pem(), 0o644));
         files.push((key_file, key.serialize_pem(), 0o600));
     }
-    for (name, text, mode) in files {
-        write_new(&folder.join(name), &text, mode)?;
+    write_all(folder, &files)
+}
+
+/// Writes files with these names, texts and modes, of which [`UNFINISHED`] is the first.
+fn write_all(folder: &Path, files: &[(String, String, u32)]) -> Result<(), String> {
+    let failed = |error| format!("can't write to the directory {}: {error}", folder.display());
+    if folder.is_file() {
+        return Err(format!("{} is a file: name a directory", folder.display()));
     }
-    Ok(())
+    fs::create_dir_all(folder).map_err(failed)?;
+    let _lock = FolderLock::try_new(folder)
+        .ok_or_else(|| format!("another process is writing to {}", folder.display()))?;
+    let (unfinished, authority) = (folder.join(UNFINISHED), folder.join(AUTHORITY));
+    let mut kept = vec![authority.clone()];
+    if !unfinished.exists() {
+        kept.extend(files.iter().map(|it| folder.join(&it.0)));
+    }
+    if let Some(path) = kept.iter().find(|it| it.symlink_metadata().is_ok()) {
+        return Err(format!(
+            "{} exists already, and a cluster may be using it. Choose another folder",
+            path.display()
+        ));
+    }
+    for (name, text, mode) in files {
+        let path = folder.join(name);
+        if path != unfinished {
+            let _ = fs::remove_file(&path);
+        }
+        write(&path, text, *mode).map_err(failed)?;
+    }
+    rename_durably(&unfinished, &authority).map_err(failed)
 }
 
 fn parameters(names: &[String], own_name: &str) -> Result<CertificateParams, rcgen::Error> {
@@ -82,20 +113,16 @@ fn parameters(names: &[String], own_name: &str) -> Result<CertificateParams, rcg
     Ok(parameters)
 }
 
-/// Writes a file that must not exist yet. `mode` says who can read it.
-fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), String> {
+/// Writes a file durably. `mode` says who can read it.
+fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let mut options = File::options();
-    options.write(true).create_new(true);
+    // The mark of an interrupted attempt must never be missing. All other files are new.
+    options.write(true).create(true).truncate(true).create_new(!path.ends_with(UNFINISHED));
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
     #[cfg(not(unix))]
     let _ = mode;
-    let result = options.open(path).and_then(|mut file| file.write_all(text.as_bytes()));
-    result.map_err(|error| match error.kind() {
-        std::io::ErrorKind::AlreadyExists => format!(
-            "{} exists already, and a cluster may be using it. Choose another folder",
-            path.display()
-        ),
-        _ => format!("can't write {}: {error}", path.display()),
-    })
+    let mut file = options.open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
 }
