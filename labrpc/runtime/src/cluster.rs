@@ -95,8 +95,11 @@ pub fn began_after_0_4(cluster: u64) -> bool {
 /// # Errors
 /// If the folder can't be written.
 pub fn mark_restored(folder: &Path, checksum: u32) -> io::Result<()> {
-    let id = u64::from(checksum) << 32 | RESTORED;
-    replace_file(&folder.join(RESTORED_FILE), &format!("{id:016x}\n"))
+    replace_file(&folder.join(RESTORED_FILE), &format!("{:016x}\n", restored_id(checksum)))
+}
+
+fn restored_id(checksum: u32) -> u64 {
+    u64::from(checksum) << 32 | RESTORED
 }
 
 /// Writes into a new folder that its server may join a cluster that exists already. The journal in

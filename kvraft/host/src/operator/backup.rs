@@ -12,15 +12,15 @@ use kvraft_rsm::internal::OfflineState;
 use kvraft_rsm::{Restore, Service, level_of_state};
 use labrpc::Persister;
 use raft::Index;
-use runtime::internal::try_fill_new_folder;
+use runtime::internal::{FolderState, try_fill_new_folder, wait_for_parts};
 use runtime::{Journal, mark_rejoining, mark_restored};
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, is_separator};
 use std::time::Duration;
 
 /// The start of the file. After it comes the index of the last log entry that the state covers.
-const HEADER: &[u8; 16] = b"kvraft backup 1\n";
+pub(super) const HEADER: &[u8; 16] = b"kvraft backup 1\n";
 
 /// The start if the state needs a later version than the first: that one refuses the file, and says
 /// why.
@@ -217,6 +217,9 @@ pub fn create_backup<T>(
     delete_unfinished(path, ABANDONED_AFTER);
     let unfinished = &unfinished_name(path)?;
     let write_and_rename = || {
+        if path.to_string_lossy().ends_with(is_separator) || !path.with_file_name(".").is_dir() {
+            return Err(io::Error::other("name a file in a directory that exists").into());
+        }
         let mut file = create_secret(unfinished)?;
         let value = write(&mut file, unfinished)?;
         file.sync_all()?;
@@ -240,8 +243,7 @@ pub fn create_backup<T>(
 fn unfinished_name(path: &Path) -> io::Result<PathBuf> {
     let random =
         getrandom::u64().map_err(|why| io::Error::other(format!("no random numbers: {why}")))?;
-    // Without a slash at the end.
-    let mut name = path.components().collect::<PathBuf>().into_os_string();
+    let mut name = path.as_os_str().to_owned();
     name.push(format!("{UNFINISHED}-{random}"));
     Ok(name.into())
 }
@@ -289,7 +291,22 @@ pub fn restore_folder<S: Service>(
     folder: &Path,
     service: S,
 ) -> Result<(), RestoreError> {
+    if is_restored(file, 0, folder)? {
+        return Ok(());
+    }
     try_fill_new_folder(folder, |folder| fill_folder(file, 0, folder, service))
+}
+
+/// Returns whether an earlier attempt has filled a data directory from the backup that begins at
+/// `start` in a file, and no server has used it since. Fails if it has another backup.
+pub fn is_restored(file: &Path, start: u64, folder: &Path) -> Result<bool, RestoreError> {
+    if !matches!(FolderState::of(folder), Ok(FolderState::Restored)) {
+        return Ok(false);
+    }
+    let mut reader = BackupReader::open(file, start)?;
+    while reader.next_chunk()?.is_some() {}
+    FolderState::check_restored(folder, reader.finish()?)?;
+    Ok(true)
 }
 
 /// Fills a data directory from the backup that begins at `start` in a file.
@@ -302,6 +319,12 @@ pub fn fill_folder<S: Service>(
     let mut reader = BackupReader::open(file, start)?;
     let up_to = reader.up_to;
     let mut journal = Journal::open(folder, JOURNAL).map_err(system_error)?;
+    let cannot_write = |error: io::Error| {
+        let is_full = error.kind() == ErrorKind::StorageFull;
+        let why =
+            if is_full { "the disk is full. Free some space".into() } else { error.to_string() };
+        system_error(format!("can't write to {}: {why}", folder.display()))
+    };
     let known_level = service.level();
     let mut first_level = None;
     let mut restore = Restore::new(service);
@@ -314,17 +337,15 @@ pub fn fill_folder<S: Service>(
             }
             Err(why) => return Err(RestoreError::InvalidPart(why.to_string())),
         }
-        while journal.parts_in_progress() > MAX_IN_PROGRESS {
-            #[expect(clippy::disallowed_methods, reason = "this program waits for the disk")]
-            std::thread::sleep(Duration::from_millis(1));
+        if journal.parts_in_progress() > MAX_IN_PROGRESS {
+            wait_for_parts(&mut journal).map_err(cannot_write)?;
         }
     }
     let checksum = reader.finish()?;
     let finished = restore.finish(&mut journal, up_to);
     finished.map_err(|error| RestoreError::InvalidState(error.to_string()))?;
-    journal.sync().map_err(system_error)?;
-    mark_restored(folder, checksum).map_err(system_error)?;
-    Ok(())
+    journal.sync().map_err(cannot_write)?;
+    Ok(mark_restored(folder, checksum).map_err(cannot_write)?)
 }
 
 /// Prepares an empty data directory for a server that has lost its own: see

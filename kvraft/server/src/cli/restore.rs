@@ -4,10 +4,11 @@
 use crate::output::{Progress, print_line};
 use crate::spool::with_input;
 use crate::transfer::backup::OneDatabase;
+use kvraft_host::operator::backup::{find_groups, states_in_backup};
 use kvraft_server::serve::prepare_to_rejoin;
-use kvraft_server::{groups_in_backup, restore_group, verify_backup};
+use kvraft_server::{groups_in_backup, restore_group};
 use kvraft_store::Store;
-use runtime::fill_new_folder;
+use runtime::{fill_new_folder, internal::FolderState};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -54,6 +55,12 @@ pub fn restore(Restore { file, folders, group, one }: &Restore) -> Result<ExitCo
 }
 
 fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<(), String> {
+    if let Some(twice) = (1..folders.len()).find(|at| folders[..*at].contains(&folders[*at])) {
+        return Err(format!(
+            "{} is named twice: each server needs its own",
+            folders[twice].display()
+        ));
+    }
     let mut all = groups_in_backup(file)?;
     all.sort_unstable();
     if all.is_empty() && group.is_none_or(|group| group == 1) {
@@ -92,20 +99,44 @@ fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<
 }
 
 pub fn verify(Verify { file }: &Verify) -> Result<(), String> {
-    let keys = with_input(file, |file| {
+    let (keys, lines) = with_input(file, |file| {
         if !file.is_file() {
             return Err(format!("there is no file {}. For a pipe, write -", file.display()));
         }
         let mut progress = Progress::default();
         progress.show("loads the backup");
-        verify_backup(file).map_err(|why| format!("can't use {}: {why}", file.display()))
+        list_contents(file).map_err(|why| format!("can't use {}: {why}", file.display()))
     })?;
-    print_line!("The backup is good, with {keys} {}.", if keys == 1 { "key" } else { "keys" })
+    print_line!("The backup is good, with {}.{lines}", show_keys(keys))
+}
+
+/// Loads a backup. Returns its number of keys, and a line for each group and database.
+fn list_contents(file: &Path) -> Result<(usize, String), String> {
+    let (mut groups, mut keys, mut lines) = (find_groups(file)?.into_iter(), 0, String::new());
+    for state in states_in_backup(file, || Store::large(usize::MAX))? {
+        let state = state?;
+        if let Some((group, _)) = groups.next() {
+            lines = format!("{lines}\ngroup {group}");
+        }
+        for (number, values) in state.service().databases() {
+            if state.service().serves(number) && !values.is_empty() {
+                keys += values.len();
+                lines = format!("{lines}\n  database {number}: {}", show_keys(values.len()));
+            }
+        }
+    }
+    Ok((keys, lines))
+}
+
+fn show_keys(keys: usize) -> String {
+    format!("{keys} {}", if keys == 1 { "key" } else { "keys" })
 }
 
 pub fn rejoin(Rejoin { folder }: &Rejoin) -> Result<(), String> {
-    fill_new_folder(folder, prepare_to_rejoin)
-        .map_err(|error| format!("can't prepare {}: {error}", folder.display()))?;
+    if !matches!(FolderState::of(folder), Ok(FolderState::Rejoining)) {
+        fill_new_folder(folder, prepare_to_rejoin)
+            .map_err(|error| format!("can't prepare {}: {error}", folder.display()))?;
+    }
     print_line!(
         "Start the server with this folder while all others run. Its old folder is useless from \
          then on."

@@ -80,6 +80,9 @@ pub fn with_input<T>(
     read: impl FnOnce(&Path) -> Result<T, String>,
 ) -> Result<T, String> {
     if !is_stream(file) {
+        if file.is_dir() {
+            return Err(format!("{} is a directory: name the file of a backup", file.display()));
+        }
         return read(file);
     }
     if io::stdin().is_terminal() {

@@ -6,7 +6,7 @@
 #[cfg(doc)]
 use crate::{BackupWriter, restore};
 use kvraft_host::operator::backup::{
-    SEVERAL_HEADER, cannot_restore, fill_folder, find_groups, states_in_backup,
+    SEVERAL_HEADER, cannot_restore, fill_folder, find_groups, is_restored, states_in_backup,
 };
 use kvraft_store::Store;
 use runtime::fill_new_folder;
@@ -64,6 +64,9 @@ pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), Strin
     let restore = || {
         let found = find_groups(file)?.into_iter().find(|(number, _)| *number == group);
         let (_, start) = found.ok_or_else(|| format!("it has no group {group}"))?;
+        if is_restored(file, start, folder).map_err(|error| error.to_string())? {
+            return Ok(());
+        }
         fill_new_folder(folder, |folder| {
             fill_folder(file, start, folder, Store::default()).map_err(|error| error.to_string())
         })

@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// Prepares the data directory of a server of a new cluster from a backup. The directory must be
 /// empty or missing. Do this with the same file for all servers, before they start. `service` must
-/// be in its initial state.
+/// be in its initial state. A directory that has this backup, and is still unused, stays as it is.
 ///
 /// The program `kvraft` restores only the key/value store. A service of your own needs a program
 /// that calls this.

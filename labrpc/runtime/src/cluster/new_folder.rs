@@ -14,11 +14,11 @@
 //! 2. `restore` takes that for an interrupted attempt, and writes a backup there.
 //! 3. `add` writes the identity. The new member begins with the state of another cluster.
 
-use super::{FILE, Identity, REJOINING_FILE, RESTORED_FILE, errors};
+use super::{FILE, Identity, REJOINING_FILE, RESTORED_FILE, errors, restored, restored_id};
 use crate::error::Error;
 use crate::folder_lock::FolderLock;
 use crate::journal::{create_folder, is_journal_file, is_unused_file, lock_folder};
-use crate::journal::{rename_durably, replace_file};
+use crate::journal::{has_only_first_batch, rename_durably, replace_file};
 use crate::recording::delete_recordings;
 use std::fs::{self, File};
 use std::io;
@@ -71,6 +71,23 @@ impl FolderState {
             Err(_) if folder.join(REJOINING_FILE).exists() => Ok(Self::Rejoining),
             Err(_) => Ok(Self::Empty),
         }
+    }
+
+    /// Checks that a [restored](Self::Restored) folder has the backup with this checksum, and
+    /// nothing else.
+    ///
+    /// # Errors
+    /// If it has another backup, or later writes.
+    pub fn check_restored(folder: &Path, checksum: u32) -> Result<(), Error> {
+        let contents = if restored(folder)? != Some(restored_id(checksum)) {
+            "another backup, or another group"
+        } else if !has_only_first_batch(folder) {
+            "the data of a server that has lost some files"
+        } else {
+            return Ok(());
+        };
+        let folder = folder.display();
+        Err(format!("{folder} isn't empty. Name an empty folder. This one has {contents}").into())
     }
 }
 

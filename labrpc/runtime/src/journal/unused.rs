@@ -1,9 +1,9 @@
 //! Recognises the files of a journal, and those of one that has never had a batch.
 
 use super::error::Located;
-use super::files::{FORMAT, Kind};
+use super::files::{FORMAT, Kind, parse_progress};
 use super::recovery::length_without_zeros;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
@@ -38,4 +38,10 @@ pub fn is_unused_file(path: &Path) -> io::Result<bool> {
         piece.clear();
     }
     Ok(true)
+}
+
+/// Returns whether a folder has a journal that shows no batch after its first.
+pub fn has_only_first_batch(folder: &Path) -> bool {
+    // After a power cut, the file may have no number yet.
+    fs::read(folder.join("synced")).is_ok_and(|bytes| parse_progress(&bytes).unwrap_or(0) <= 1)
 }
