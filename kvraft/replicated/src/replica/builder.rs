@@ -10,10 +10,10 @@ use super::requests::Settings;
 use super::service::MachineService;
 use kvraft_host::calls::TIMEOUT;
 use kvraft_host::data_dir::{JOURNAL, mark_for_machine};
-use kvraft_host::operator::backup::{fill_folder, fill_to_rejoin};
+use kvraft_host::operator::backup::{fill_folder, fill_to_rejoin, is_restored};
 use kvraft_host::operator::{BackupReport, OnLoss, save_cluster};
 use kvraft_host::{Options, Prepared, Stopwatch};
-use runtime::internal::{Identity, log_as_library, try_fill_new_folder};
+use runtime::internal::{FolderState, Identity, log_as_library, try_fill_new_folder};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
@@ -213,14 +213,19 @@ fn service_of<M: Machine>(initial: M) -> Result<MachineService<M>, ServerError> 
 }
 
 /// Fills the empty folder of a server of a new cluster with the file of [`Replica::backup`],
-/// [`backup_folders`] or `kvraft backup`. Do this for all servers before they start.
+/// [`backup_folders`] or `kvraft backup`. Do this for all servers before they start. A folder that
+/// has this backup, and is still unused, stays as it is.
 pub fn restore<M: Machine>(
     backup: impl AsRef<Path>,
     folder: impl AsRef<Path>,
     initial: M,
 ) -> Result<(), ServerError> {
     let (file, service) = (backup.as_ref(), service_of(initial)?);
-    let filled = try_fill_new_folder(folder.as_ref(), |folder| {
+    let folder = folder.as_ref();
+    if is_restored(file, 0, folder).map_err(|error| advice::restore(file, &error))? {
+        return Ok(());
+    }
+    let filled = try_fill_new_folder(folder, |folder| {
         fill_folder(file, 0, folder, service)?;
         Ok(mark_for_machine(folder)?)
     });
@@ -266,6 +271,9 @@ pub fn salvage_folders<M: Machine>(
 /// the server while all others run. They refuse the old folder from then on.
 pub fn rejoin(folder: impl AsRef<Path>) -> Result<(), ServerError> {
     let folder = folder.as_ref();
+    if matches!(FolderState::of(folder), Ok(FolderState::Rejoining)) {
+        return Ok(());
+    }
     try_fill_new_folder(folder, fill_to_rejoin).map_err(|why| {
         ServerError::new(
             advice::kind_of(&why),
