@@ -28,6 +28,7 @@ use crate::access::Access;
 use crate::dispatch::StoreDispatch;
 use database_limits::DatabaseLimits;
 use kvraft_host::dispatch::Direct;
+use kvraft_host::operator::check_ignored;
 use kvraft_host::{Options, PasswordCheck, Prepared, Protocol, client_name};
 use kvraft_redis::connection::{Connection, Shared};
 use kvraft_redis::users::CurrentUsers;
@@ -329,6 +330,9 @@ impl Serve {
         owns_process: bool,
     ) -> Result<(Prepared, impl FnOnce() -> (Connect, StoreDispatch) + Send + use<>, Store), String>
     {
+        if let Some(warning) = check_ignored(&self.data, std::slice::from_ref(&self.data))? {
+            log::warn!("{warning}");
+        }
         let database_limits = self.database_limits.get(self.max_data.bytes)?;
         let store = Driver::store(self.max_data.bytes).with_limits(&database_limits);
         let users = self.users()?;

@@ -74,6 +74,7 @@ pub fn run(arguments: &Local) -> Result<(), String> {
     let addresses: Vec<String> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
     let changed = folders::list_to_start(arguments)?;
     let places = changed.clone().unwrap_or_else(|| (1..).zip(addresses).collect());
+    folders::check_data(arguments, &places)?;
     let addresses: Vec<String> = places.iter().map(|it| it.1.clone()).collect();
     let group_size = places.len() / usize::from(arguments.groups);
     // If another cluster used these ports, its servers would be taken for those started here.

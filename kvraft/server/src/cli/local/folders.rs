@@ -1,7 +1,8 @@
 //! The numbered folders in which the cluster on this machine keeps its servers.
 
 use super::Local;
-use kvraft_host::operator::MembershipClient;
+use crate::output::warn;
+use kvraft_host::operator::{MembershipClient, check_ignored};
 use kvraft_host::{client_name, host_and_port, server_name};
 use runtime::internal::Identity;
 use std::fs;
@@ -62,6 +63,41 @@ pub fn list_to_start(arguments: &Local) -> Result<Option<Vec<(usize, String)>>, 
         )),
         None => Ok(Some(list)),
     }
+}
+
+/// Fails if the servers in `places` would ignore or split up the data of a cluster.
+pub fn check_data(arguments: &Local, places: &[(usize, String)]) -> Result<(), String> {
+    let Local { data, groups, servers, .. } = arguments;
+    let (groups, servers) = (usize::from(*groups), usize::from(*servers));
+    let (all, folder) = (numbered(data), |number: usize| data.join(number.to_string()));
+    // The directories of removed servers stay.
+    let changed = all.iter().filter(|it| it.1.standing.has_list).map(|it| it.0);
+    let used: Vec<_> = places.iter().map(|it| it.0).chain(changed.clone()).map(folder).collect();
+    if let Some(warning) = check_ignored(data, &used)? {
+        warn(&format!("kvraft: {warning}"));
+    }
+    // Each group has a backup of its own.
+    let backup_in = |number| fs::read(folder(number).join("restored")).ok();
+    let backups: Vec<_> = (1..usize::MAX).map_while(backup_in).collect();
+    let (size, count) = match all.first() {
+        Some((_, first)) => (first.founders.len(), all.len()),
+        None => (backups.iter().filter(|it| **it == backups[0]).count(), backups.len()),
+    };
+    let fits = match all.first() {
+        // A group that has left needn't run.
+        Some(_) => servers == size || changed.count() > 0,
+        None if count == size && groups == 1 => count == 0 || servers <= size,
+        None => count == 0 || servers == size && groups * size >= count,
+    };
+    if fits {
+        return Ok(());
+    }
+    Identity::check(&folder(count + 1)).map_err(|error| error.to_string())?;
+    let (data, groups) = (data.display(), count.div_ceil(size));
+    Err(format!(
+        "the data in {data} needs other options: run 'kvraft --groups {groups} --servers {size} \
+         --data {data}', or choose another --data"
+    ))
 }
 
 /// Returns whether a server could listen at an address, for clients and for other servers.
