@@ -6,6 +6,7 @@ mod database_limits;
 pub(crate) mod folders;
 mod limits;
 mod logger;
+mod paths;
 mod sentinel;
 mod signals;
 mod sizes;
@@ -19,6 +20,7 @@ mod variables;
 pub use folders::prepare_to_rejoin;
 #[doc(inline)]
 pub use kvraft_host::host_and_port;
+pub use paths::expand_paths;
 pub use signals::on_stop;
 pub use sizes::size;
 #[doc(hidden)]
@@ -47,6 +49,7 @@ use std::time::Duration;
 
 /// Run one server of a cluster
 #[derive(clap::Parser, Debug)]
+#[command(mut_args(|it| if it.get_id() == "data" { expand_paths(it) } else { it }))]
 pub struct Serve {
     /// TOML file with these options.
     ///

@@ -1,7 +1,7 @@
 //! Options that aren't on the command line, but in a file or in environment variables.
 
 use crate::access::Access;
-use crate::serve::{Serve, Start, variables};
+use crate::serve::{Serve, Start, paths, variables};
 use crate::spelling::{boolean, decode, invisible_mistake};
 use clap::{Arg, Args, Command, CommandFactory};
 use std::ffi::OsString;
@@ -95,7 +95,8 @@ fn take_config(arguments: &mut Vec<OsString>) -> Option<String> {
 
 /// Reads the options of `command` from a file.
 fn read(file: &str, command: &Command) -> Result<Table, String> {
-    let bytes = fs::read(file).map_err(|error| format!("can't read {file}: {error}"))?;
+    let bytes = fs::read(paths::expand(file.into())?);
+    let bytes = bytes.map_err(|error| format!("can't read {file}: {error}"))?;
     let text = decode(&bytes).ok_or_else(|| format!("{file} isn't a text in UTF-8"))?;
     let known: Vec<_> = names(command).collect();
     let mut options = Table::new();
