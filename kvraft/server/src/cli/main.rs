@@ -33,6 +33,7 @@ use std::process::ExitCode;
 #[derive(Parser)]
 #[command(name = "kvraft", version = labgob::internal::RELEASE)]
 #[command(args_conflicts_with_subcommands = true)]
+#[command(mut_args(serve::expand_paths), mut_subcommands(|it| it.mut_args(serve::expand_paths)))]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
