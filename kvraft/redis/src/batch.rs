@@ -145,7 +145,7 @@ impl Batch {
 
     /// Returns whether commands of this size can be added.
     pub fn takes(&self, size: usize, shared: &Shared) -> bool {
-        self.is_empty() || self.once.is_none() && self.size + size <= shared.large_request.get()
+        self.is_empty() || self.once.is_none() && self.size + size <= shared.max_batch.get()
     }
 
     /// Returns whether a command that needs no store can run before the batch, and

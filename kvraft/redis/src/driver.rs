@@ -39,6 +39,11 @@ use std::time::Duration;
 /// whether their clients have given up.
 const SLOW_READS: Duration = Duration::from_millis(25);
 
+/// The leader accepts a batch of plain commands as a whole, even if it crosses `--max-data`. So a
+/// batch has at most this share of that limit, unless it is short.
+const BATCHES_PER_STORE: usize = 128;
+const MIN_BATCH: usize = 64 << 10;
+
 /// Does the work of the leader's path between the steps of a server.
 ///
 /// A command can take far longer than a step may, and reads clocks. So the server only keeps the
@@ -299,6 +304,8 @@ impl Driver {
         shared.select(None);
         shared.step_time.set(Some(now));
         shared.large_request.set(store.sizes().message);
+        let share = store.max_data().unwrap_or(usize::MAX) / BATCHES_PER_STORE;
+        shared.max_batch.set(share.max(MIN_BATCH).min(store.sizes().message));
         if store.has_further_databases() {
             shared.has_databases.set(true);
         }

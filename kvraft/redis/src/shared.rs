@@ -85,6 +85,8 @@ pub struct Shared {
     limits: Cell<Limits>,
     /// The size above which a request is large.
     pub(crate) large_request: Cell<usize>,
+    /// The size up to which the commands of a pipeline share a request.
+    pub(crate) max_batch: Cell<usize>,
     time_of_day: Cell<fn() -> Duration>,
     pub(crate) clock_offset: Cell<ClockOffset>,
     /// Whether a client has sent `TIME`.
@@ -131,6 +133,7 @@ impl Shared {
             max_input: Cell::new(MAX_ALL_INPUT),
             limits: Cell::new(Limits::FIXED),
             large_request: Cell::new(MAX_COMMAND),
+            max_batch: Cell::new(MAX_COMMAND),
             time_of_day: Cell::new(|| Duration::ZERO),
             clock_offset: Cell::new(ClockOffset::None),
             is_time_asked: Cell::new(false),

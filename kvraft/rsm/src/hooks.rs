@@ -23,6 +23,12 @@ pub struct Hooks<S: Service> {
     /// argument, are proposed. Without one, the client must retry.
     pub abandoned: fn(&S::Op, &S::Op) -> Option<S::Reply>,
 
+    // ---- a limit on the state ----------------------------------------------------------------
+    /// Returns about how many bytes an operation adds to a limited state, at most.
+    pub growth: fn(&S, &S::Op) -> usize,
+    /// Returns whether the state is below its limit, and this many bytes would take it there.
+    pub would_fill: fn(&S, usize) -> bool,
+
     // ---- turns -------------------------------------------------------------------------------
     /// Returns the turn for which an operation asks.
     pub asks_for_turn: fn(&S::Op) -> Option<Ask>,
@@ -67,6 +73,8 @@ impl<S: Service> Hooks<S> {
         piece_bytes: |_| None,
         may_span_entries: |_| false,
         abandoned: |_, _| None,
+        growth: |_, _| 0,
+        would_fill: |_, _| false,
         asks_for_turn: |_| None,
         ends_turn: |_| true,
         disturbs: |_, _| false,
@@ -106,6 +114,8 @@ impl<W: Wrapper> Hooks<W> {
             (W::Inner::HOOKS.abandoned)(W::inner_op(request), W::inner_op(effects))
                 .map(W::outer_reply)
         },
+        growth: |it, op| (W::Inner::HOOKS.growth)(it.inner(), W::inner_op(op)),
+        would_fill: |it, bytes| (W::Inner::HOOKS.would_fill)(it.inner(), bytes),
         asks_for_turn: |op| (W::Inner::HOOKS.asks_for_turn)(W::inner_op(op)),
         ends_turn: |op| (W::Inner::HOOKS.ends_turn)(W::inner_op(op)),
         disturbs: |op, claim| (W::Inner::HOOKS.disturbs)(W::inner_op(op), claim),

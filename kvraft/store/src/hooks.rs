@@ -1,8 +1,11 @@
-//! What the store tells its server about executions, long commands, turns and groups.
+//! What the store tells its server about executions, long commands, its limit, turns and groups.
 
+use super::calls::Effect;
 use super::group::GroupOp;
 use super::offer::CallOffer;
-use super::{Command, Failure, Response, Store, calls, large, turns};
+use super::values::{Draft, Value};
+use super::{Command, Failure, OVERHEAD, Response, Store, Values, calls, large, turns};
+use kvraft_rsm::Stamp;
 use kvraft_rsm::internal::{Hooks, Situation};
 
 pub const HOOKS: Hooks<Store> = Hooks {
@@ -10,6 +13,8 @@ pub const HOOKS: Hooks<Store> = Hooks {
     piece_bytes: |store| Some(store.executor.sizes.piece),
     may_span_entries,
     abandoned,
+    growth,
+    would_fill,
     asks_for_turn: |command| turns::asked_turn(command.split_database().1),
     ends_turn: |command| turns::compares_versions(command.split_database().1),
     disturbs: turns::disturbs,
@@ -64,6 +69,48 @@ fn abandoned(request: &Command, entry: &Command) -> Option<Response> {
         (Command::All(_), Response::All(run)) => Some(Response::All(vec![failed; run.len()])),
         _ => Some(failed),
     }
+}
+
+#[inline]
+fn growth(store: &Store, command: &Command) -> usize {
+    if store.max_data.is_none() { 0 } else { growth_in(store, store.values(), command) }
+}
+
+/// An estimate that is too high only makes writes wait. `values` is the command's database.
+#[inline]
+fn growth_in(store: &Store, values: &Values, command: &Command) -> usize {
+    match command {
+        // The most frequent write must cost no call.
+        Command::Put { key, value } => key.len() + value.len() + OVERHEAD,
+        _ => growth_of_rarer(store, values, command),
+    }
+}
+
+fn growth_of_rarer(store: &Store, values: &Values, command: &Command) -> usize {
+    let draft = || Draft::for_reads(values, Stamp::default());
+    let size = |key: &[u8]| draft().inspect(key).map_or(0, Value::size);
+    let of_effect = |effect: &Effect| match effect {
+        Effect::Write { key, offset, .. } => effect.size() + offset.saturating_sub(size(key)),
+        Effect::Copy { from, key, bytes } => key.len() + size(from).max(*bytes) + OVERHEAD,
+        _ => effect.size(),
+    };
+    match command {
+        Command::Done { effects, .. } => effects.iter().map(of_effect).sum(),
+        Command::In { database, command } => growth_in(store, store.database(*database), command),
+        _ => match command.scope().commands() {
+            [] if command.stores() => command.size(),
+            [] => 0,
+            commands => commands.iter().map(|it| growth_in(store, values, it)).sum(),
+        },
+    }
+}
+
+#[inline]
+fn would_fill(store: &Store, growth: usize) -> bool {
+    let Some(limit) = store.max_data else { return false };
+    // The size with expired keys is quicker to find.
+    store.data_size().saturating_add(growth) >= limit
+        && (1..=growth).contains(&limit.saturating_sub(store.live_size()))
 }
 
 fn fixed_addresses(store: &Store) -> Option<&[String]> {

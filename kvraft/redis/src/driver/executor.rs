@@ -20,8 +20,8 @@ use crate::stats::SLOW;
 use crate::table;
 use crate::units::Units;
 use kvraft_resp::{ErrorReply, Writer};
-use kvraft_rsm::Stamp;
 use kvraft_rsm::internal::Execution;
+use kvraft_rsm::{Service, Stamp};
 use kvraft_store::group::{GroupOp, Route};
 use kvraft_store::internal::calls::{self, Call, CallOffer, Draft, Effect, Mode};
 use kvraft_store::internal::large::{self, Sizes};
@@ -117,6 +117,7 @@ pub fn run_writes(
             && !request.has_call()
             && host.shared.quotas.get(outcome.database).is_none()
             && !outcome.is_large
+            && (outcome.needs_entry || store.refuses(request).is_none())
             && outcome.reply_bytes < LONG_PLAIN_REPLY;
         if stays_plain {
             plain = Some((*request).clone());

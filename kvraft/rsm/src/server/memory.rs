@@ -25,6 +25,7 @@ enum Section {
     Unapplied(Unapplied),
     Capacities(Capacities),
     Paced,
+    Growth(usize),
 }
 
 /// A value that isn't serialized with its server. A decoded server lacks it until
@@ -88,6 +89,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         sections.extend(self.executions.urgent().map(Section::Urgent));
         if self.unapplied.bytes > 0 {
             sections.push(Section::Unapplied(self.unapplied));
+            if self.unapplied.growth > 0 {
+                sections.push(Section::Growth(self.unapplied.growth));
+            }
         }
         if !self.room.capacities.is_empty() {
             sections.push(Section::Capacities(self.room.capacities.clone()));
@@ -112,6 +116,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 Section::Unapplied(unapplied) => self.unapplied = unapplied,
                 Section::Capacities(capacities) => self.room.capacities = capacities,
                 Section::Paced => self.host = Host::Paced,
+                Section::Growth(bytes) => self.unapplied.growth = bytes,
             }
         }
         self.raft.resume(&raft)

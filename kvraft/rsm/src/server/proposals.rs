@@ -104,6 +104,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         refusal: Option<S::Reply>,
     ) -> Option<Index> {
         assert!(!self.requests.has_proposal(), "{:?} overtakes a proposal", kept.request.client);
+        let earlier = if self.unapplied.bytes > 0 { self.unapplied.growth } else { 0 };
+        let growth = (S::HOOKS.growth)(&self.service, &kept.request.op);
+        self.unapplied.growth = earlier.saturating_add(growth);
         let is_large = (S::HOOKS.may_span_entries)(&kept.request.op);
         if is_large && let Some(cutter) = self.cut_if_long(cx, &kept.request) {
             let (kept, _) = kept.with_op(());
@@ -314,7 +317,21 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns whether a new request must stay out of the log.
     #[inline]
     pub(super) fn must_hold(&self) -> bool {
-        self.requests.has_barrier() || self.is_window_full() || self.roll_call.holds_requests()
+        self.requests.has_barrier()
+            || self.is_window_full()
+            || self.roll_call.holds_requests()
+            || self.may_be_filling()
+    }
+
+    /// Returns whether the unapplied entries may take the state to its limit. Only the state after
+    /// them can tell whether to refuse the next write. Otherwise:
+    ///
+    /// 1. The state is empty, and has a limit of 4 MB.
+    /// 2. Sixty writes of 500 kB arrive before the first one is applied.
+    /// 3. Each finds the state empty, and is accepted.
+    #[inline]
+    fn may_be_filling(&self) -> bool {
+        self.unapplied.bytes > 0 && (S::HOOKS.would_fill)(&self.service, self.unapplied.growth)
     }
 
     /// Lets a window of held requests follow the effects of an execution, even if more writes wait.
@@ -340,6 +357,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 self.read_after_tick(cx, kept);
             } else {
                 self.take_request(cx, kept, Entrance::WasHeld);
+            }
+            // The first request always starts, or executions near the limit could keep all out.
+            if self.may_be_filling() {
+                break;
             }
         }
     }
