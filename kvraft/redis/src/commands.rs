@@ -1,6 +1,6 @@
 //! The entries of the command table, each beside the functions that it names.
 
-mod arguments;
+pub mod arguments;
 #[cfg(feature = "types")]
 mod collections;
 mod expiry;

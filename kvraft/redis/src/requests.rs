@@ -4,6 +4,7 @@
 //! stays in the parser, and is read again when the batch is answered.
 
 mod describe;
+mod lengths;
 mod once;
 mod rights;
 mod routed;
@@ -21,7 +22,9 @@ use crate::hub::waiters::Blocking;
 use crate::mailbox::OnceId;
 use crate::path::Path;
 use kvraft_host::{Admission, Hooks, NodeInfo, Protocol};
-use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser, Writer, is_web_request};
+use kvraft_resp::{
+    Arguments, ErrorReply, Parsed, Parser, Writer, awaited_argument, is_web_request,
+};
 use kvraft_rsm::{NoAnswer, Seq, SessionId};
 use kvraft_store::handover::Phase;
 use kvraft_store::internal::calls::Mode;
@@ -56,8 +59,15 @@ impl Connection {
                 next if self.mailbox.as_ref().is_some_and(|it| it.borrow().holds_back(&next)) => {
                     return;
                 }
-                Ok(Parsed::Incomplete) => return,
-                Ok(Parsed::Command(arguments)) => self.handle(arguments, node),
+                Ok(Parsed::Incomplete) => {
+                    let Some((earlier, length)) = awaited_argument(parser) else { return };
+                    let Err(error) = self.check_awaited(earlier, length) else { return };
+                    self.refuse_command(&error)
+                }
+                Ok(Parsed::Command(arguments)) => match self.check_lengths(arguments) {
+                    Ok(()) => self.handle(arguments, node),
+                    Err(error) => self.refuse_command(&error),
+                },
                 Ok(Parsed::TooLarge(size)) if size <= self.shared.limits().request => {
                     self.refuse_command(ErrorReply::Crowded.text())
                 }

@@ -24,7 +24,8 @@ mod writer;
 pub use decoder::{Decoder, Invalid, ReadError, ReadLimits, read_reply};
 pub use error_reply::ErrorReply;
 pub use parser::{
-    Arguments, Copied, OVERHEAD, Parsed, Parser, ProtocolError, is_between_commands, parse_integer,
+    Arguments, Copied, OVERHEAD, Parsed, Parser, ProtocolError, awaited_argument,
+    is_between_commands, parse_integer,
 };
 pub use value::Value;
 pub use writer::{Writer, WriterExt};

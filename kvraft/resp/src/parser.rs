@@ -2,8 +2,8 @@
 
 use super::inline;
 use std::borrow::Cow;
-use std::fmt;
 use std::ops::{Index, Range};
+use std::{fmt, mem};
 
 /// How many bytes each argument counts in addition to its length.
 pub const OVERHEAD: usize = 64;
@@ -62,6 +62,8 @@ pub struct Parser {
     skip: usize,
     /// Whether the command was too large, so that all of it is skipped.
     is_dropped: bool,
+    /// Whether the command was consumed before it was complete.
+    is_consumed: bool,
 }
 
 /// The next command of a client, or why there is none.
@@ -211,7 +213,7 @@ impl Parser {
         while self.missing != Some(0) {
             let is_parsed = match self.missing {
                 None if self.input.get(self.start) == Some(&b'*') => {
-                    self.parse_count(is_authenticated)?
+                    self.parse_count(is_authenticated, max_size)?
                 }
                 None => self.parse_line()?,
                 Some(missing) => self.parse_argument(missing, is_authenticated, max_size)?,
@@ -221,14 +223,23 @@ impl Parser {
             }
         }
         if self.is_dropped {
+            if mem::take(&mut self.is_consumed) {
+                self.consume();
+                return self.peek(is_authenticated, max_size);
+            }
             return Ok(Parsed::TooLarge(self.size));
         }
         let bytes = &self.input[self.start..];
         Ok(Parsed::Command(Arguments { bytes, ranges: &self.arguments, size: self.size }))
     }
 
-    /// Drops the command that [`peek`](Self::peek) has returned.
+    /// Drops the command that [`peek`](Self::peek) has returned. If only some arguments of an
+    /// array have arrived, the others are skipped, and take no memory.
     pub fn consume(&mut self) {
+        if let Some(1..) = self.missing {
+            (self.is_dropped, self.is_consumed) = (true, true);
+            return;
+        }
         self.start += self.parsed;
         self.parsed = 0;
         self.arguments.clear();
@@ -249,7 +260,11 @@ impl Parser {
 
     /// Parses a line such as `*3`. Like the functions below, returns `false` if more input is
     /// needed.
-    fn parse_count(&mut self, is_authenticated: bool) -> Result<bool, ProtocolError> {
+    fn parse_count(
+        &mut self,
+        is_authenticated: bool,
+        max_size: usize,
+    ) -> Result<bool, ProtocolError> {
         let line = &self.input[self.start..];
         let Some((count, length)) = parse_length(line).or(refuse("too big mbulk count string"))?
         else {
@@ -263,7 +278,10 @@ impl Parser {
         }
         self.parsed = length;
         match usize::try_from(count) {
-            Ok(count @ 1..) => self.missing = Some(count),
+            Ok(count @ 1..) => {
+                self.missing = Some(count);
+                self.is_dropped = count > max_size / OVERHEAD;
+            }
             _ => self.consume(), // Redis ignores empty commands.
         }
         Ok(true)
@@ -344,6 +362,19 @@ impl Parser {
 /// Returns whether the next byte that a parser receives begins its next command.
 pub fn is_between_commands(parser: &Parser) -> bool {
     parser.unread() == 0 && parser.missing.is_none() && parser.skip == 0
+}
+
+/// Returns the arguments of an incomplete command, which may be none, and the stated length of the
+/// next one. Returns `None` unless the parser waits for the bytes of that argument.
+#[inline]
+pub fn awaited_argument(parser: &Parser) -> Option<(Arguments<'_>, usize)> {
+    if parser.missing.is_none() || parser.is_dropped {
+        return None;
+    }
+    let bytes = &parser.input[parser.start..];
+    let (length, _) = parse_length(&bytes[parser.parsed..]).ok()??;
+    let earlier = Arguments { bytes, ranges: &parser.arguments, size: parser.size };
+    Some((earlier, usize::try_from(length?).ok()?))
 }
 
 /// Parses a line such as `*3` or `$8`. Returns the number, or `None` if it is invalid, and the

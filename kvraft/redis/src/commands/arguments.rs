@@ -6,20 +6,31 @@ use kvraft_store::{Command, MAX_KEY};
 use labgob::Bytes;
 
 pub(super) fn key(key: &[u8]) -> Result<Bytes, String> {
-    limited(key, "key", MAX_KEY)
+    key_fits(key.len()).map(|()| key.into())
 }
 
 #[inline]
 pub(super) fn value(value: &[u8], shared: &Shared) -> Result<Bytes, String> {
-    limited(value, "value", shared.limits().value)
+    value_fits(value.len(), shared).map(|()| value.into())
+}
+
+#[inline]
+pub fn key_fits(length: usize) -> Result<(), String> {
+    fits(length, "key", MAX_KEY)
+}
+
+#[inline]
+pub fn value_fits(length: usize, shared: &Shared) -> Result<(), String> {
+    fits(length, "value", shared.limits().value)
         .map_err(|why| why + &shared.limits().remedy("--max-value"))
 }
 
-fn limited(bytes: &[u8], kind: &str, limit: usize) -> Result<Bytes, String> {
-    if bytes.len() <= limit {
-        return Ok(bytes.into());
+#[inline]
+fn fits(length: usize, kind: &str, limit: usize) -> Result<(), String> {
+    if length <= limit {
+        return Ok(());
     }
-    Err(format!("ERR the {kind} has {} bytes, but the limit is {limit}", bytes.len()))
+    Err(format!("ERR the {kind} has {length} bytes, but the limit is {limit}"))
 }
 
 /// Appends one command for each argument, which is a key. Returns how many there are.

@@ -29,20 +29,13 @@ impl Connection {
             self.refuse_command(OTHER_DATABASE);
             return;
         }
-        let transaction = self.multi.transaction_mut().expect("MULTI has come before");
         let requirements = command.requirements();
-        let limit = self.shared.max_command();
-        if transaction.size + requirements.extra.size(command.arguments) > limit {
-            if limit == self.shared.limits().request {
-                let remedy = self.shared.limits().remedy("--max-command");
-                self.refuse_command(&format!(
-                    "ERR the transaction has more than {limit} bytes{remedy}"
-                ));
-            } else {
-                self.refuse_command(ErrorReply::Crowded.text());
-            }
+        if let Err(error) = self.check_transaction_size(requirements.extra.size(command.arguments))
+        {
+            self.refuse_command(&error);
             return;
         }
+        let transaction = self.multi.transaction_mut().expect("MULTI has come before");
         if command.choice.path == Path::Local {
             transaction.add_local(command.arguments);
         } else {
@@ -51,6 +44,19 @@ impl Connection {
             });
         }
         self.writer.status("QUEUED");
+    }
+
+    /// Fails if a transaction is open, and can't take a command of this size.
+    pub(super) fn check_transaction_size(&self, size: usize) -> Result<(), String> {
+        let limit = self.shared.max_command();
+        if self.multi.transaction().is_none_or(|it| it.size + size <= limit) {
+            return Ok(());
+        }
+        if limit != self.shared.limits().request {
+            return Err(ErrorReply::Crowded.text().into());
+        }
+        let remedy = self.shared.limits().remedy("--max-command");
+        Err(format!("ERR the transaction has more than {limit} bytes{remedy}"))
     }
 
     pub(crate) fn exec(&mut self, node: &dyn NodeInfo) {

@@ -43,6 +43,36 @@ fn too_large_arguments_are_refused_and_the_connection_goes_on() {
     assert!(server.store.is_empty());
 }
 
+#[test]
+fn a_long_argument_is_refused_by_its_stated_length_and_takes_no_memory() {
+    let mut server = Server::new(None);
+    let long = vec![b'x'; MAX_VALUE + 1];
+    let session: &[u8] = b"1.0";
+    for (words, error) in [
+        (&[b"SET".as_slice(), b"a", &long, b"NX"][..], "the value has 8388609 bytes"),
+        (&[b"MSET", b"a", b"1", &long[1..], b"2"], "the key has 8388608 bytes"),
+        (&[b"ONCE", session, b"0", b"DEL", &long[1..]], "the key has 8388608 bytes"),
+        (&[&long], "the value has 8388609 bytes"),
+    ] {
+        let bytes = [command(words), b"PING\r\n".to_vec()].concat();
+        let (start, rest) = bytes.split_at(100);
+        let answer = send(&mut server, start);
+        assert!(answer.starts_with(&format!("-ERR {error}")), "{answer}");
+        let memory = measure(|| assert_eq!(send(&mut server, rest), "+PONG\r\n")).bytes_max;
+        assert!(memory < 1 << 20, "{memory}");
+    }
+    assert!(server.store.is_empty());
+
+    let echo = command(&[b"ECHO", &long]);
+    assert_eq!(send(&mut server, &echo[..100]), "");
+    assert!(send(&mut server, &echo[100..]).starts_with("$8388609\r\n"));
+
+    let set = command(&[b"SET", b"a", &long[1..]]);
+    assert_eq!(send(&mut server, &[b"MULTI\r\n", &set[..]].concat()), "+OK\r\n+QUEUED\r\n");
+    assert!(send(&mut server, &set[..100]).starts_with("-ERR the transaction has more than"));
+    assert!(send(&mut server, &[&set[100..], b"EXEC\r\n"].concat()).starts_with("-EXECABORT"));
+}
+
 /// Otherwise, a short entry in the log could take all memory of every server, and again after each start.
 #[test]
 fn the_offset_of_setrange_counts_as_data() {

@@ -8,7 +8,7 @@ use super::{Facts, NO_LUA, Op, SPLIT, waiting};
 use crate::excuses::Excuse;
 use crate::history::{Conversation, Failure, Request};
 use crate::model::{
-    self, Action, Effect, Keys, MAX_KEY, Mark, Span, Spec, State, Step, integer, lua,
+    self, Action, Effect, Keys, MAX_KEY, MAX_VALUE, Mark, Span, Spec, State, Step, integer, lua,
 };
 use crate::reply::Reply;
 use crate::words::{garbage, is};
@@ -119,12 +119,20 @@ impl<'a> Reader<'a, '_> {
             self.is_closing = true;
             return expect_error(request, "ERR Protocol error");
         }
+        let is_echo = is(&words[0], "ECHO") || is(&words[0], "PING");
+        let has_long_value = !is_echo && words.iter().any(|it| it.len() > MAX_VALUE);
+        if has_long_value && request.reply().is_some_and(|it| it.is_error("ERR the value has")) {
+            return self.refuse(request, "");
+        }
         if size(words) > MAX_COMMAND {
             return self.refuse(request, "ERR the command is too large");
         }
         let queued = self.transaction.as_ref().map(|it| &it.steps[..]);
         if refusals::is_too_much(self.facts, request, queued)? {
             return self.refuse(request, "");
+        }
+        if has_long_value {
+            return self.refuse(request, "ERR the value has");
         }
         if request.reply().is_some_and(|reply| reply.is_error("LOADING")) {
             self.is_closing = true;

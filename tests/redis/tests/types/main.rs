@@ -6,6 +6,7 @@ mod eviction;
 mod excuses;
 mod failover;
 mod gaps;
+mod limits;
 mod moves;
 mod paths;
 mod protocols;
