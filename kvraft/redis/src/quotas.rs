@@ -62,8 +62,8 @@ impl Quotas {
 }
 
 impl Quota {
-    /// Evicts keys to make room for writes, and returns the size of these effects. Fails, and
-    /// evicts nothing, if the writes wouldn't fit even then.
+    /// Evicts keys to make room for writes, and returns the size of these effects. Fails if the
+    /// writes wouldn't fit even then. The caller must undo all effects since their first one.
     pub fn make_room(
         &self,
         draft: &mut Draft<'_>,
@@ -82,12 +82,19 @@ impl Quota {
         let can_fit = draft.written_size(first_effect) <= allowed;
         let wanted = if can_fit { (size - limit).min(growth + CATCH_UP_BYTES) } else { 0 };
         let victims = draft.victims(self.limit.policy, wanted, first_effect);
-        if size.saturating_sub(victims.bytes) > size_before.max(allowed) {
-            self.on_refusal(now, size_before);
-            return Err(Failure::Full);
+        let (most, alive) = (size_before.max(allowed), victims.alive);
+        if size.saturating_sub(victims.bytes) <= most {
+            let effect_bytes = draft.evict(victims);
+            // Behind thousands of expired keys, evictions are left to later writes. These must
+            // find enough to evict.
+            if draft.size() <= most || draft.size_after_evictions(self.limit.policy, b"") <= allowed
+            {
+                self.evicted_keys.update(|it| it + alive);
+                return Ok(effect_bytes);
+            }
         }
-        self.evicted_keys.update(|it| it + victims.alive);
-        Ok(draft.evict(victims))
+        self.on_refusal(now, size_before);
+        Err(Failure::Full)
     }
 
     /// Returns the size that the database may have after a command that takes a job.
@@ -118,5 +125,49 @@ impl Quota {
              or start the servers with a higher limit",
             policy.name()
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kvraft_rsm::{Service, Stamp};
+    use kvraft_store::internal::Policy;
+    use kvraft_store::{Command, Expires, Store};
+    use raft::Term;
+
+    /// Returns whether a database takes a write that exceeds its limit by about 5 kB. Its least
+    /// recently used keys have just expired, and a later one has a TTL and this many bytes.
+    fn accepts_behind_expired_keys(volatile_bytes: usize) -> bool {
+        let limit = DatabaseLimit { database: 0, bytes: 100_000, policy: Policy::VolatileLru };
+        let mut store = Store::with_executor(usize::MAX).with_limits(&[limit]);
+        let at = |seconds| Stamp::new(Term::new(1), Duration::from_secs(seconds));
+        let set = |key: &str, bytes, expires| Command::SetFor {
+            key: key.into(),
+            value: vec![b'x'; bytes].as_slice().into(),
+            only_if: None,
+            returns_old: false,
+            expires,
+            stamp: at(0),
+        };
+        let ttl = |seconds| Expires::In(Duration::from_secs(seconds));
+        for number in 0..5_000 {
+            Service::apply(&mut store, &set(&number.to_string(), 1, ttl(1)));
+        }
+        Service::apply(&mut store, &set("volatile", volatile_bytes, ttl(100)));
+        Service::apply(&mut store, &set("lasting", 95_000 - volatile_bytes, Expires::Never));
+
+        let mut draft = Draft::for_writes(store.values(), at(2));
+        let writes = Writes { first_effect: 0, size_before: draft.size(), has_consumed: false };
+        draft.run(&set("new", 10_000, Expires::Never));
+        let quotas = Quotas::default();
+        quotas.set(&[limit]);
+        quotas.get(0).unwrap().make_room(&mut draft, writes, Duration::ZERO).is_ok()
+    }
+
+    #[test]
+    fn expired_keys_make_no_room() {
+        assert!(accepts_behind_expired_keys(6_000));
+        assert!(!accepts_behind_expired_keys(4_000));
     }
 }

@@ -13,7 +13,7 @@ use std::mem;
 /// Keys to evict.
 pub struct Victims<'a> {
     keys: Vec<Bytes>,
-    /// The room that they make.
+    /// The room that they make, or that later writes must make: see `add_expired`.
     pub bytes: usize,
     /// How many of them haven't expired.
     pub alive: u64,
@@ -46,16 +46,27 @@ impl<'a> Draft<'a> {
     }
 
     /// Estimates the size after evicting all keys that the policy allows, except this one. With
-    /// `volatile-lru`, it ignores the TTLs that this draft has set or removed.
+    /// `volatile-lru`, it also spares the keys that this draft has changed.
     pub fn size_after_evictions(&self, policy: Policy, spared: &[u8]) -> usize {
-        let deadlines = &self.base.deadlines;
         let evictable = match policy {
             Policy::NoEviction => 0,
             Policy::AllKeysLru => self.size,
-            Policy::VolatileLru => deadlines.all().bytes - deadlines.expired_by(self.now).bytes,
+            Policy::VolatileLru => self.unchanged_volatile_size(),
         };
         let spared = self.inspect(spared).map_or(0, |it| size_of(spared, it.size()));
         self.size.saturating_sub(evictable.saturating_sub(spared))
+    }
+
+    /// Returns the size of the keys that have a TTL, and that this draft hasn't changed.
+    fn unchanged_volatile_size(&self) -> usize {
+        if self.is_cleared {
+            return 0;
+        }
+        let changed = self.changed.keys().filter_map(|key| self.in_base(key));
+        let volatile = changed.filter(|it| it.deadline().is_some());
+        let changed: usize = volatile.map(|it| size_of(it.key(), it.value().size())).sum();
+        let deadlines = &self.base.deadlines;
+        deadlines.all().bytes - deadlines.expired_by(self.now).bytes - changed
     }
 
     /// Returns the least recently used keys that have `wanted` bytes together, or all that the
