@@ -36,6 +36,8 @@ pub struct DiskWatch {
     work_began: Option<Instant>,
     /// Whether long work has moved `sync_began`.
     has_excused_work: bool,
+    /// Whether the loop has seen that the sync takes an election timeout.
+    is_slow: bool,
     is_hanging: bool,
     /// When a leader whose disk hangs asks again for a successor.
     next_attempt: Option<Instant>,
@@ -71,6 +73,20 @@ impl DiskWatch {
         }
     }
 
+    /// Returns for how long the sync is known to wait for the disk. If the loop first looks after
+    /// a freeze or a long step, the sync may be over, so that look counts as a punctual one.
+    fn sync_time(&mut self, now: Instant, election_timeout: Duration) -> Duration {
+        self.excuse_work(now, election_timeout);
+        let Some(began) = &mut self.sync_began else { return Duration::ZERO };
+        if !self.is_slow
+            && let Some(delay) = now.since(*began).checked_sub(election_timeout)
+        {
+            self.is_slow = true;
+            *began = *began + delay;
+        }
+        now.since(*began)
+    }
+
     pub fn is_hanging(&self) -> bool {
         self.is_hanging
     }
@@ -79,7 +95,8 @@ impl DiskWatch {
         if self.is_hanging {
             return self.next_attempt;
         }
-        Some(self.sync_began? + HANGS_AFTER * election_timeout)
+        let timeouts = if self.is_slow { HANGS_AFTER } else { 1 };
+        Some(self.sync_began? + timeouts * election_timeout)
     }
 
     /// `has_others` says whether any other server is connected.
@@ -90,9 +107,7 @@ impl DiskWatch {
         election_timeout: Duration,
         has_others: bool,
     ) {
-        self.excuse_work(cx.now, election_timeout);
-        let Some(began) = self.sync_began else { return };
-        let time = cx.now.since(began);
+        let time = self.sync_time(cx.now, election_timeout);
         if time < HANGS_AFTER * election_timeout {
             return;
         }
@@ -126,4 +141,15 @@ fn a_logger_gets_the_released_target() {
     let mut disk = DiskWatch { is_hanging: true, ..DiskWatch::default() };
     let targets = crate::log_targets::of(|| disk.on_sync(None));
     assert_eq!(targets, ["replicated::host::hanging_disk"]);
+}
+
+#[test]
+fn a_freeze_counts_as_one_election_timeout_of_a_sync() {
+    let [timeout, freeze] = [1, 60].map(Duration::from_secs);
+    let mut disk = DiskWatch::default();
+    disk.on_sync(Some(Instant::ZERO));
+    let thaw = Instant::ZERO + freeze;
+    assert_eq!(disk.sync_time(thaw, timeout), timeout);
+    assert_eq!(disk.next_wakeup(timeout), Some(thaw + timeout));
+    assert_eq!(disk.sync_time(thaw + timeout, timeout), HANGS_AFTER * timeout);
 }

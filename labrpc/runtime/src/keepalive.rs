@@ -14,7 +14,7 @@ use crate::stream::Stream;
 use load::Load;
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread::Builder;
 
@@ -54,6 +54,8 @@ struct Activity {
     /// The size of the batch for whose sync the loop waits.
     sync_bytes: AtomicU64,
     is_sending: AtomicBool,
+    /// The thread counts here.
+    looks: AtomicU32,
     targets: Mutex<Vec<Target>>,
 }
 
@@ -83,6 +85,12 @@ impl Keepalive {
     /// Replaces the connections and what is sent there.
     pub fn set_targets(&self, targets: Vec<Target>) {
         *self.activity.targets.lock().unwrap_or_else(PoisonError::into_inner) = targets;
+    }
+
+    /// Returns how often the thread has looked at the loop. This stands still in a frozen process,
+    /// but not during a slow sync.
+    pub fn looks(&self) -> u32 {
+        self.activity.looks.load(Relaxed)
     }
 
     pub fn begin_turn(&mut self) {
@@ -120,6 +128,7 @@ fn watch(
 ) {
     let mut rule = KeepaliveRule::default();
     while let Some(activity) = activity.upgrade() {
+        activity.looks.fetch_add(1, Relaxed);
         let sync_bytes = activity.sync_bytes.load(Relaxed);
         let phase = activity.phase.load(Relaxed);
         let look = Look {

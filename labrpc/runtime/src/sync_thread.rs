@@ -2,7 +2,9 @@
 
 use crate::journal::RunningBatch;
 use crate::recording::DeferredWrite;
+use crate::step::Clock;
 use crate::stopper::Stopper;
+use labrpc::Instant;
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread::{Builder, JoinHandle};
@@ -22,6 +24,8 @@ pub enum Report {
         /// The result of writing the steps.
         recorded: io::Result<()>,
         batch: RunningBatch,
+        /// When the disk was done. A busy node takes the report much later.
+        at: Instant,
     },
 }
 
@@ -35,7 +39,7 @@ pub struct SyncThread {
 
 impl SyncThread {
     /// Starts the thread, which wakes the node for each report.
-    pub fn start(node: Stopper) -> io::Result<Self> {
+    pub fn start(node: Stopper, clock: Clock) -> io::Result<Self> {
         let (jobs, inbox) = channel();
         let (outbox, reports) = channel();
         let report = move |report| {
@@ -47,7 +51,7 @@ impl SyncThread {
             while let Ok(Some(Job { steps, mut batch })) = inbox.recv() {
                 let recorded = steps.map_or(Ok(()), DeferredWrite::write);
                 batch.write(&|| report(Report::Progress));
-                report(Report::Done { recorded, batch });
+                report(Report::Done { recorded, batch, at: clock.now() });
             }
         })?;
         Ok(Self { jobs, reports, thread: Some(thread) })

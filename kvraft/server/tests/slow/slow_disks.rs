@@ -344,3 +344,54 @@ fn a_leader_that_is_told_to_stop_first_syncs_what_it_has_answered() {
         assert!(words.contains(word.as_bytes()), "the data directory lacks {word}");
     }
 }
+
+/// Lets a sync of the leader end between `pause` and `resume`, and checks that the time until
+/// `resume` doesn't count as the disk's.
+#[cfg(feature = "types")]
+fn check_pause_is_no_sync_time(pause: fn(&Cluster, u16), resume: fn(&Cluster, u16)) {
+    const PAUSE: Duration = Duration::from_secs(2);
+    let cluster = Cluster::new(&[crate::script_kill::NO_LIMIT]);
+    let mut client = cluster.machine.client(1);
+    deadline::until(|| client.ask("RPUSH queue job").parse::<u8>().is_ok());
+    let leader = cluster.leader_after(0);
+    let sync_time = || {
+        let info = cluster.machine.client(leader).ask("INFO");
+        let seconds = info.lines().find_map(|it| it.strip_prefix("sync_seconds:")).unwrap();
+        Duration::from_secs_f64(seconds.parse().unwrap())
+    };
+    let (began, before) = (Instant::now(), sync_time());
+    cluster.delay_syncs(leader, FOR_GOOD);
+    client.ask("SET a 1");
+    let syncs = cluster.figure(leader, "syncs");
+    pause(&cluster, leader);
+    cluster.delay_syncs(leader, 0);
+    sleep(PAUSE);
+    resume(&cluster, leader);
+    deadline::until(|| cluster.figure(leader, "syncs") > syncs);
+    let time = sync_time().saturating_sub(before);
+    assert!(time + PAUSE / 2 < began.elapsed(), "{time:?} of {:?}", began.elapsed());
+}
+
+#[test]
+#[cfg(feature = "types")]
+#[ignore = "long"]
+fn a_freeze_is_not_blamed_on_the_disk() {
+    use crate::thaws::signal;
+    check_pause_is_no_sync_time(
+        |cluster, id| signal(&cluster.servers[usize::from(id) - 1], "STOP"),
+        |cluster, id| signal(&cluster.servers[usize::from(id) - 1], "CONT"),
+    );
+}
+
+#[test]
+#[cfg(feature = "types")]
+#[ignore = "long"]
+fn a_long_script_is_not_blamed_on_the_disk() {
+    check_pause_is_no_sync_time(
+        |Cluster { machine, .. }, id| {
+            let script = "EVAL_RO 'while true do end' 0";
+            crate::script_kill::begin(machine, &mut machine.client(id), script);
+        },
+        |cluster, id| assert_eq!(cluster.machine.client(id).ask("SCRIPT KILL"), "OK"),
+    );
+}

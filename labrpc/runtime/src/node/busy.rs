@@ -10,6 +10,7 @@ use crate::step::Clock;
 use crate::stopper::Stopper;
 use labrpc::{Instant, Process, Wire};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Lets a node send keepalives while it is busy: see `keepalive.rs`.
 pub fn send_keepalives(node: &mut Node, options: KeepaliveOptions) {
@@ -19,6 +20,8 @@ pub fn send_keepalives(node: &mut Node, options: KeepaliveOptions) {
 #[derive(Default)]
 pub(super) struct Busy {
     keepalive: Option<Keepalive>,
+    /// The time between two of its looks.
+    interval: Duration,
     /// The frames of a keepalive, by the number of their receiver.
     frames: BTreeMap<usize, Vec<u8>>,
     /// The ids of the connections that the keepalive knows.
@@ -43,7 +46,12 @@ impl Busy {
         let (stalls, on_life) = StallWatch::new(clock);
         let started = keepalive.start(options, stopper.is_busy.clone(), on_life);
         started.map_err(|error| format!("can't send keepalives: {error}"))?;
-        Ok(Self { keepalive: Some(keepalive), stalls: Some(stalls), ..Self::default() })
+        Ok(Self {
+            keepalive: Some(keepalive),
+            interval: options.interval,
+            stalls: Some(stalls),
+            ..Self::default()
+        })
     }
 
     /// Notes that the loop is about to wait for events.
@@ -73,6 +81,16 @@ impl Busy {
         if let Some(keepalive) = &self.keepalive {
             keepalive.begin_sync(bytes);
         }
+    }
+
+    pub fn looks(&self) -> u32 {
+        self.keepalive.as_ref().map_or(0, Keepalive::looks)
+    }
+
+    /// Returns about how long the process has run since it had this many looks, at most.
+    pub fn time_awake_since(&self, looks: u32) -> Option<Duration> {
+        let looks = self.keepalive.as_ref()?.looks().wrapping_sub(looks);
+        Some(self.interval.saturating_mul(looks.saturating_add(1)))
     }
 
     pub fn end_sync(&self) {

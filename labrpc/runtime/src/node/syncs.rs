@@ -52,6 +52,8 @@ pub(super) struct Syncs {
     next_start: Instant,
     /// When the last sync began.
     began: Instant,
+    /// The [looks](crate::keepalive::Keepalive::looks) until then.
+    looks: u32,
     /// A bit for each of the last syncs: whether it was fast.
     were_fast: u16,
     slow: SlowSyncs,
@@ -63,6 +65,7 @@ impl Default for Syncs {
             thread: None,
             next_start: Instant::ZERO,
             began: Instant::ZERO,
+            looks: 0,
             were_fast: 0,
             slow: SlowSyncs::default(),
         }
@@ -139,7 +142,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
             && self.process.as_ref().is_some_and(P::steps_during_sync)
             && self.state.clock.now() >= self.syncs.next_start
         {
-            match SyncThread::start(self.stopper.clone()) {
+            match SyncThread::start(self.stopper.clone(), self.state.clock) {
                 Ok(thread) => {
                     self.syncs.thread = Some(thread);
                     self.state.allow_steps_during_sync();
@@ -214,6 +217,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
             return Ok(false);
         }
         self.busy.end_sync();
+        self.note_sync(self.state.clock.now());
         self.end_sync();
         Ok(true)
     }
@@ -242,7 +246,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
 
     /// Returns false if the node must stop.
     fn on_report(&mut self, report: Report) -> Result<bool, Error> {
-        let Report::Done { recorded, batch } = report else {
+        let Report::Done { recorded, batch, at } = report else {
             self.tell_of_sync(Some(self.state.clock.now()));
             return Ok(true);
         };
@@ -253,6 +257,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
         if durable::unless_full(self.state.journal.end_batch(batch))?.is_none() {
             return self.sync_here();
         }
+        self.note_sync(at);
         self.end_sync();
         Ok(true)
     }
@@ -269,6 +274,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
 
     fn begin_sync(&mut self) {
         self.syncs.began = self.state.clock.now();
+        self.syncs.looks = self.busy.looks();
         self.peers.begin_sync();
         if self.state.steps_during_sync()
             && let Some(recorder) = self.state.recording.recorder()
@@ -284,7 +290,6 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
     /// 2. After the sync, a step acknowledges entry 9, and that overtakes the held reply.
     /// 3. The leader takes the follower's folder for an old copy, and refuses it for good.
     fn end_sync(&mut self) {
-        self.note_sync();
         self.peers.end_sync();
         if let Some(process) = &mut self.process
             && self.state.steps_during_sync()
@@ -296,9 +301,14 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
         }
     }
 
-    fn note_sync(&mut self) {
-        let now = self.state.clock.now();
-        let time = now.since(self.syncs.began);
+    fn note_sync(&mut self, now: Instant) {
+        let mut time = now.since(self.syncs.began);
+        // A process that is frozen during a sync must not blame its disk.
+        if time >= FAST
+            && let Some(awake) = self.busy.time_awake_since(self.syncs.looks)
+        {
+            time = time.min(awake);
+        }
         self.syncs.were_fast = self.syncs.were_fast << 1 | u16::from(time < FAST);
         let status = &mut self.status;
         status.syncs += 1;
