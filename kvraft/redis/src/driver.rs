@@ -16,7 +16,7 @@ use crate::draft::interrupts::Interrupts;
 use crate::draft::watchdog::Watchdog;
 use crate::engine::Engine;
 use crate::hub::{Environment, Router};
-use crate::limits::Limits;
+use crate::limits::{Limit, Limits};
 use crate::shared::Shared;
 use crate::table::Table;
 use failover::Failover;
@@ -30,7 +30,7 @@ use leader_clock::LeaderClock;
 use memory::Reclaimer;
 use polls::Polls;
 use raft::Index;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
@@ -38,6 +38,14 @@ use std::time::Duration;
 /// After reads that take this long, writes wait for the next execution. The server must first see
 /// whether their clients have given up.
 const SLOW_READS: Duration = Duration::from_millis(25);
+
+/// A leader gives up a long execution after a freeze, and listens to the others for this time
+/// before it runs the requests again. Otherwise:
+///
+/// 1. The leader freezes during an endless script, and the others elect a new one.
+/// 2. After the thaw, it goes on with the script, and reads no messages.
+/// 3. `SCRIPT KILL` reaches only the new leader, so the clients of the old one keep waiting.
+const PAUSE_AFTER_FREEZE: Duration = Duration::from_secs(1);
 
 /// The leader accepts a batch of plain commands as a whole, even if it crosses `--max-data`. So a
 /// batch has at most this share of that limit, unless it is short.
@@ -63,6 +71,8 @@ pub struct Driver {
     has_execution: bool,
     /// Whether [slow reads](SLOW_READS) have kept writes waiting, so that these go first.
     owes_writes: bool,
+    /// No execution begins before this time.
+    paused_until: Instant,
     /// The last applied entry.
     applied: Index,
     /// The last entry whose replies the runtime has taken.
@@ -99,6 +109,7 @@ impl Driver {
             results: None,
             has_execution: false,
             owes_writes: false,
+            paused_until: Instant::ZERO,
             applied: Index::BEFORE_FIRST,
             answered: Index::BEFORE_FIRST,
             finished: VecDeque::new(),
@@ -170,7 +181,8 @@ impl Driver {
         let Some(execution) = replica.next_execution(work.now, work.disk) else { return false };
         // The replies of the last execution leave first. If they waited for this one and its sync,
         // their clients would miss the next one.
-        if !execution.writes.is_empty() && self.answered < replica.applied() {
+        let awaits_replies = !execution.writes.is_empty() && self.answered < replica.applied();
+        if awaits_replies || work.now < self.paused_until {
             return false;
         }
         self.results = Some(self.execute(server, &execution, work.now, serve));
@@ -194,7 +206,16 @@ impl Driver {
         };
         let shown = &self.engine.long_run;
         let interrupts = Interrupts { serve: RefCell::new(serve), shown, began: (now, began) };
-        let interrupt = |run, now| interrupts.run(&self.shared, run, now);
+        let is_given_up = Cell::new(false);
+        let interrupt = |run, now| {
+            let end = interrupts.run(&self.shared, run, now);
+            if end.is_some() || !self.watchdog.as_ref().is_some_and(Watchdog::was_frozen) {
+                return end;
+            }
+            log::warn!("{run}, but this server was frozen. The leader will run it again");
+            is_given_up.set(true);
+            Some(Limit::Time)
+        };
         let host = Host {
             shared: &self.shared,
             clock: &self.engine.clock,
@@ -216,6 +237,10 @@ impl Driver {
             writes = executor::run_writes(store_of(server), execution, &host, interpreter);
         }
         host.toggle_watchdog();
+        if is_given_up.get() {
+            (reads, writes) = (Vec::new(), Vec::new());
+            self.paused_until = now + host.clock().saturating_sub(began) + PAUSE_AFTER_FREEZE;
+        }
 
         let applied = server.server().applied();
         let mut is_awaited = false;
@@ -379,10 +404,11 @@ impl Driver {
 
     /// Returns when to call [`advance`](Self::advance) at the latest.
     pub fn next_wakeup(&self) -> Option<Instant> {
-        if self.has_execution {
+        if self.has_execution && self.paused_until <= self.shared.now() {
             return Some(Instant::ZERO);
         }
         let all = [
+            self.has_execution.then_some(self.paused_until),
             self.engine.hub.borrow().next_wakeup(),
             self.reclaimer.next_wakeup(),
             self.failover.next_wakeup(),

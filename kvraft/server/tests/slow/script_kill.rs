@@ -4,6 +4,7 @@ use crate::machine::{
     Client, KillOnDrop, Machine, connect, converse, exchange, run, start_new, stop, succeeds,
     wait_for,
 };
+use crate::thaws::signal;
 use std::fs;
 use std::process::Command;
 
@@ -143,6 +144,26 @@ fn a_server_of_another_group_passes_the_kill_on() {
     machine.client(other).expect(&[("SCRIPT KILL", "OK")]);
     assert_eq!([client.answer(), client.ask("GET a")], [KILLED, "kept"]);
     assert_eq!(runs(&machine, 1) + runs(&machine, 2), 1);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_thawed_leader_gives_up_its_script_and_follows_its_successor() {
+    let machine = Machine::new();
+    let servers = [1, 2, 3].map(|id| KillOnDrop(machine.start(id, &[NO_LIMIT])));
+    assert!(wait_for(60, || machine.client(1).ask("SET a 1") == "OK"));
+    let leader = machine.client(1).figure("leader_id") as u16;
+    let mut client = machine.client(leader);
+    let old = begin(&machine, &mut client, ENDLESS);
+    let server = &servers[usize::from(old) - 1];
+    signal(server, "STOP");
+    // Otherwise the script would be sent to the successor.
+    drop(client);
+    assert!(wait_for(60, || machine.client(old % 3 + 1).ask("SET a 2") == "OK"));
+    signal(server, "CONT");
+    assert!(wait_for(60, || machine.log(old).contains("but this server was frozen")));
+    assert!(wait_for(60, || machine.client(old).ask("GET a") == "2"));
+    assert_eq!(runs(&machine, old), 1);
 }
 
 #[test]
