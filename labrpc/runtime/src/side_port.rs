@@ -122,6 +122,11 @@ impl<C: SideClient> SidePort<C> {
         self.connections.len()
     }
 
+    /// Returns whether a new client would be refused.
+    pub fn is_full(&self) -> bool {
+        self.connections.len() >= self.setup.limit && self.unauthenticated.is_empty()
+    }
+
     /// Lets a connection be served soon, even without input.
     pub fn wake(&mut self, number: usize) {
         if let Some(connection) = self.connections.get_mut(number)

@@ -5,7 +5,9 @@ use crate::quotas::Quota;
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::metrics::{Metric, redis};
-use kvraft_store::internal::DatabaseLimit;
+use kvraft_rsm::Stamp;
+use kvraft_store::internal::calls::Draft;
+use kvraft_store::internal::{DatabaseLimit, Policy};
 use kvraft_store::{DATABASES, Store};
 use std::fmt::Write;
 
@@ -95,6 +97,11 @@ impl Driver {
                     evicted_keys.get(),
                     refusals.get()
                 );
+                if limit.policy == Policy::VolatileLru {
+                    let draft = Draft::for_reads(store.database(database), Stamp::default());
+                    let kept = draft.size_after_evictions(limit.policy, b"");
+                    let _ = write!(line, ",evictable={}", bytes.saturating_sub(kept));
+                }
             }
             figures.push(redis(format!("database{database}"), line));
         }

@@ -52,7 +52,13 @@ impl Driver {
         let hub = self.engine.hub.borrow();
         let topics = |kind| hub.audience().subscribers().map(|it| it.topics(kind).len()).sum();
         let gauge = |name, value: usize, help| metric(name, Gauge, value, help);
+        let is_full = self.sentinel_port.as_ref().is_some_and(|it| it.sockets.is_full());
         let mut figures = vec![
+            gauge(
+                "sentinel_clients_full",
+                is_full.into(),
+                "1 if the Sentinel port refuses clients.",
+            ),
             gauge(
                 "blocked_clients",
                 hub.blocked_clients(),

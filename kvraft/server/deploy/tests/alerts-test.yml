@@ -246,18 +246,19 @@ tests:
         eval_time: 20m
         exp_samples: []
 
-  - name: One server is nearly full of clients, and one refuses some
+  - name: One server is nearly full of clients, one refuses some, and one has a full Sentinel port
     interval: 1m
     input_series:
       - { series: 'kvraft_maxclients{job="kvraft",instance="a"}', values: 100x20 }
       - { series: 'kvraft_connected_clients{job="kvraft",instance="a"}', values: 89x9 90x10 }
       - { series: 'kvraft_rejected_connections_total{job="kvraft",instance="b"}', values: 7x9 8+1x10 }
+      - { series: 'kvraft_sentinel_clients_full{job="kvraft",instance="c"}', values: 0x9 1x10 }
     promql_expr_test:
       - { expr: *firing, eval_time: 9m, exp_samples: [] }
       - expr: count(ALERTS{alertname="KvraftTooManyClients",alertstate="firing"})
         eval_time: 20m
         exp_samples:
-          - { labels: '{}', value: 2 }
+          - { labels: '{}', value: 3 }
 
   - name: A store is flushed, a group gives slots away, and a small queue drains
     interval: 1m

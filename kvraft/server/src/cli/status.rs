@@ -39,8 +39,9 @@ Exit status:
   1  no server has answered, or a file can't be read
   2  an option is wrong
   3  with --check or --wait: a majority of the voters is up, but not all servers;
-     with --check also: the store or a database is full, a server is at --max-clients,
-     the users of the servers differ, or a users file is invalid
+     with --check also: the store, a database or too many disks are full, a server is at
+     --max-clients or --max-sentinel-clients, the users of the servers differ, or a users
+     file is invalid
   4  with --check or --wait: no majority of the voters is up
 A learner isn't up until it votes. A removed server doesn't count.
 A server of the store is up only if its clients can read all keys. With several groups, the servers of all are asked,
@@ -239,6 +240,13 @@ fn warn_of_full_servers(clusters: &[Cluster]) -> bool {
             warn(&format!(
                 "kvraft: {server} has reached its limit of {limit} clients, and refuses new ones. \
                  Close some with CLIENT KILL, or raise --max-clients and 'ulimit -n'"
+            ));
+        }
+        if number(info, "sentinel_clients_full") == Some(1) {
+            is_any_full = true;
+            warn(&format!(
+                "kvraft: the Sentinel port of {server} is full, and refuses new clients. Close \
+                 some with CLIENT KILL, or raise --max-sentinel-clients and 'ulimit -n'"
             ));
         }
     }

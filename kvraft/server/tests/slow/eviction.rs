@@ -97,6 +97,23 @@ fn status_tells_of_servers_with_different_limits() {
 }
 
 #[test]
+fn a_database_is_full_if_its_keys_with_a_ttl_make_too_little_room() {
+    let machine = Machine::new();
+    let start = |id| KillOnDrop(machine.start(id, &["--database-limit=1=520KB:volatile-lru"]));
+    let _servers = [1, 2, 3].map(start);
+    assert!(wait_for(60, || machine.client(1).ask("SET a 1") == "OK"));
+    let follower = machine.client(1).figure("leader_id") as u16 % 3 + 1;
+    let (mut client, check) =
+        (ready_client(&machine, 1), format!("status --check {}", machine.address(follower)));
+    write_pages(&mut client, 0..10);
+    client.expect(&[("SET lock 1 EX 1000", "OK"), ("SETRANGE more 49927 x", "OOM")]);
+    assert!(wait_for(60, || run(&check).1.contains("database 1 is full")));
+    fails(&check, "database 1 is full");
+    client.expect(&[("EXPIRE page:000 1000", "1")]);
+    assert!(wait_for(60, || run(&check).0));
+}
+
+#[test]
 fn invalid_limits_are_explained() {
     for (limit, why) in [
         ("5MB", "needs a database and a size"),

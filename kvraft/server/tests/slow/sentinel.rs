@@ -222,6 +222,14 @@ fn the_sentinel_port_needs_a_login_and_has_its_own_limit() {
     stranger.expect_end();
     assert_eq!(machine.client(2).answer(), "ERR max number of clients reached");
     machine.client(1).expect(&[("AUTH two", "OK"), (LISTEN, "psubscribe")]);
+
+    let password = machine.path("password");
+    fs::write(&password, "one").unwrap();
+    assert!(wait_for(60, || machine.log(1).contains("server 1 leads")));
+    let check = format!("status --check {} --password-file {password}", machine.address(1));
+    crate::machine::fails(&check, "raise --max-sentinel-clients");
+    drop(admin);
+    assert!(wait_for(60, || crate::machine::run(&check).0));
 }
 
 #[test]

@@ -60,6 +60,7 @@ groups:
         expr: |
           kvraft_connected_clients >= 0.9 * kvraft_maxclients
           or increase(kvraft_rejected_connections_total[5m]) > 0
+          or kvraft_sentinel_clients_full == 1
         for: 1m
         labels: { severity: warning }
         annotations:

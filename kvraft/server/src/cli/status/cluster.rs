@@ -27,7 +27,7 @@ pub struct Cluster {
     pub is_hopeless: bool,
     /// `None` if no server has listed the members.
     pub roster: Option<Roster>,
-    leader: Option<Info>,
+    pub leader: Option<Info>,
     /// How many addresses the user has named.
     named: usize,
 }

@@ -10,13 +10,27 @@ use kvraft_store::DATABASES;
 pub fn warn_of_limits(clusters: &[Cluster]) -> bool {
     let mut is_any_full = false;
     for cluster in clusters {
-        let servers: Vec<_> = infos(&cluster.states).collect();
+        let mut servers: Vec<_> = infos(&cluster.states).collect();
+        // Only the leader knows of its refusals, and the user may not have named it.
+        if servers.iter().all(|it| role(it) != "leader") {
+            servers.extend(&cluster.leader);
+        }
         let Some(leader) = servers.iter().max_by_key(|it| role(it) == "leader") else { continue };
+        let name = cluster.group.map_or("the store".into(), |it| format!("group {it}"));
+        let lacks_room =
+            |it: &Info| number(it, "disk_has_room") == Some(0) && role(it) != "learner";
+        let full_disks = servers.iter().filter(|it| lacks_room(it)).count();
+        if full_disks > 0 && 2 * full_disks >= cluster.voter_count() {
+            is_any_full = true;
+            warn(&format!(
+                "kvraft: {name} refuses writes, because no majority of its disks has room. Free \
+                 some space, or delete keys"
+            ));
+        }
         if let Some(limit) = number(leader, "max_data_bytes")
             && number(leader, "data_bytes") >= Some(limit)
         {
             is_any_full = true;
-            let name = cluster.group.map_or("the store".into(), |it| format!("group {it}"));
             warn(&format!(
                 "kvraft: {name} has reached its --max-data of {limit} bytes, and refuses writes. \
                  Delete keys, or raise the limit"
@@ -40,7 +54,9 @@ fn warn_of_database(database: u8, leader: &Info, servers: &[&Info]) -> bool {
     let has_policy = |name| leader[&field].contains(name);
     let has_ttls = part(leader, &format!("db{database}"), "expires") > Some(0);
     let can_evict = has_policy("allkeys-lru") || has_policy("volatile-lru") && has_ttls;
-    let is_near = !can_evict && bytes >= limit - limit / 10;
+    // Servers up to version 0.7.0 don't tell how much has a TTL.
+    let evictable = part(leader, &field, "evictable").unwrap_or(if can_evict { bytes } else { 0 });
+    let is_near = bytes.saturating_sub(evictable) >= limit - limit / 10;
     let state = match (is_near, refusals) {
         (false, 0) => return false,
         (false, _) => "has refused writes",
