@@ -19,6 +19,7 @@
 // | `links` | carries the requests of the groups' `Admin` |
 // | `one_store` | checks that addresses lead to one store |
 // | `operator` | the login, the deadline and the terminal |
+// | `retry` | waits for servers that are busy, frozen or in an election |
 // | `client` | a connection to one server |
 
 mod change;
@@ -36,6 +37,7 @@ pub mod operator;
 pub mod readiness;
 #[doc(hidden)]
 pub mod rest;
+mod retry;
 mod store_admin;
 
 pub use change::Change;

@@ -31,6 +31,9 @@ const PAUSE: Duration = Duration::from_millis(40);
 /// After this many polls, the next server is asked, because the present one may be cut off.
 const POLLS_PER_SERVER: usize = 25;
 
+/// The shortest time between two reports of a delay. Polling one server takes that long.
+const NOTICE_INTERVAL: Duration = Duration::from_secs(1);
+
 /// For how long the reason of a leader counts. After that, the leader is taken to be gone.
 const REASON_LIFETIME: Duration = Duration::from_secs(3);
 
@@ -269,6 +272,7 @@ impl MembershipClient {
         command.extend(arguments.iter().map(String::as_str));
         let began = Instant::now();
         let mut waiting = Waiting { delay: Delay::NoLeader, heard_at: began };
+        let mut told_at = began;
         // The named server may be the one that is removed, so all members are asked in turn.
         let members = cluster.members.iter().map(|member| &member.address);
         for server in self.servers.iter().chain(members).cycle() {
@@ -284,7 +288,16 @@ impl MembershipClient {
                         return Ok(id);
                     }
                 }
+                // A single server that hangs says nothing about the leader.
+                _ if began.elapsed() < REASON_LIFETIME => {
+                    std::thread::sleep(PAUSE);
+                    continue;
+                }
                 _ => std::thread::sleep(PAUSE),
+            }
+            if told_at.elapsed() >= NOTICE_INTERVAL {
+                (self.on_wait)(&waiting.delay);
+                told_at = Instant::now();
             }
         }
         Err(AdminError::TimedOut { timeout: self.timeout, last: waiting.delay })
@@ -326,7 +339,6 @@ impl MembershipClient {
             }
             std::thread::sleep(PAUSE);
         }
-        (self.on_wait)(&waiting.delay);
         Ok(None)
     }
 }

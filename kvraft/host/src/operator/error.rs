@@ -204,7 +204,7 @@ impl fmt::Display for Delay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoLeader => f.write_str(
-                "no leader answers: no majority is up, or the leader's program is too old",
+                "no leader answers: it is busy, no majority is up, or its program is too old",
             ),
             Self::Leader(reason) => reason.fmt(f),
         }

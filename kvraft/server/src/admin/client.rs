@@ -203,7 +203,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    fn of(error: impl Into<ClientError>) -> Self {
+    pub fn of(error: impl Into<ClientError>) -> Self {
         let error = error.into();
         match &error {
             ClientError::Removed => Self::Removed,

@@ -107,7 +107,7 @@ pub fn choose_layout(
     let layout = match known {
         Some(layout) => layout,
         None if wants_whole => Layout::Whole,
-        None if outdated.is_none() && has_databases(store, operator) => Layout::Split,
+        None if outdated.is_none() && has_databases(store, operator)? => Layout::Split,
         None => Layout::Strings,
     };
     match outdated {
@@ -120,12 +120,20 @@ pub fn choose_layout(
     }
 }
 
-/// Returns whether the clients of a cluster can select databases above 0.
-fn has_databases(cluster: &Survey, operator: &Operator) -> bool {
+/// Returns whether the clients of a cluster can select databases above 0. The layout depends on
+/// that for good, so silence is no answer.
+fn has_databases(cluster: &Survey, operator: &Operator) -> Result<bool, Error> {
     let answers = operator.each(&cluster.servers, |answer| {
-        answer.is_ok_and(|(_, mut it)| it.command(&["SELECT", "1"]).is_ok())
+        let Err(error) = answer.ok()?.1.command(&["SELECT", "1"]) else { return Some(true) };
+        let code = error.error_reply().and_then(|line| line.split(' ').next());
+        let may_pass = matches!(code, Some("-NOMAJORITY" | "-LOADING" | "-UNKNOWN"));
+        (error.is_refusal() && !may_pass).then_some(false)
     });
-    answers.iter().any(|(_, has_selected)| *has_selected)
+    answers.into_iter().filter_map(|it| it.1).max().ok_or_else(|| {
+        let why =
+            format!("{} didn't say in time which databases it has", cluster.servers.join(","));
+        Error::new(ErrorKind::Unavailable, why)
+    })
 }
 
 /// Returns what a first join gives up.
@@ -149,10 +157,10 @@ fn check_losses(
     layout: Layout,
     operator: &Operator,
 ) -> Result<(), Error> {
-    let Losses { mut by_split, mut others } = Losses::find(store, joining, operator);
+    let Losses { mut by_split, mut others } = Losses::find(store, joining, operator)?;
     if layout == Layout::Whole {
         by_split.clear();
-        if store.membership.is_none() && !has_databases(store, operator) {
+        if store.membership.is_none() && !has_databases(store, operator)? {
             others.push(format!("{} {TURNS_ON_DATABASES}", operator.words("`whole`", "--whole")));
         }
     }

@@ -1,7 +1,7 @@
 //! Carries the requests of the groups' [`Admin`](admin::Admin) to real servers.
 
-use super::client::{Client, Failure, Info, number, part};
-use super::operator::{Operator, Progress};
+use super::client::{Client, Failure, Info, NO_REPLY, number, part};
+use super::operator::{Operator, Progress, Retry};
 use kvraft_groups::admin::{self, NoReply, Overview, Transport};
 use kvraft_groups::{Reply, Request};
 use kvraft_store::DATABASES;
@@ -32,6 +32,10 @@ impl Links {
         Some(self.operator.ask(server).ok()?.0)
     }
 
+    fn retry(&self) -> Retry {
+        self.operator.retry(self.operator.timeout)
+    }
+
     fn open(&mut self, server: &str) -> Result<Client, Failure> {
         let result = self.operator.connect(server).and_then(|mut client| {
             if self.operator.console.is_none() {
@@ -39,8 +43,10 @@ impl Links {
             }
             client.into_link()
         });
-        if let Err(Failure::Denied { cause, .. }) = &result {
-            self.denial = Some(format!("{server}: {cause}"));
+        match &result {
+            Err(Failure::Denied { cause, .. }) => self.denial = Some(format!("{server}: {cause}")),
+            Err(why) if why.text() == NO_REPLY => self.retry().show(&format!("{server}: {why}")),
+            _ => {}
         }
         result
     }
@@ -72,7 +78,7 @@ impl Transport for Links {
             Some(client) if !self.operator.is_late() => client,
             _ => self.open(server)?,
         };
-        let reply = client.request(&request)?;
+        let reply = self.retry().watch(server, || client.request(&request))?;
         self.open.insert(server.into(), client);
         Ok(reply)
     }

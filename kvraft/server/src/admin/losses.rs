@@ -3,6 +3,7 @@
 use super::client::{Info, number};
 use super::operator::Operator;
 use kvraft_groups::Survey;
+use kvraft_groups::admin::{Error, ErrorKind};
 use kvraft_store::internal::calls;
 
 /// Commands count if they are younger than this, in seconds. A job may run only once a day.
@@ -18,13 +19,13 @@ pub struct Losses {
 
 impl Losses {
     /// Asks the servers of both clusters, unless they are groups already.
-    pub fn find(store: &Survey, joining: &Survey, operator: &Operator) -> Self {
+    pub fn find(store: &Survey, joining: &Survey, operator: &Operator) -> Result<Self, Error> {
         let mut losses = Self::default();
-        let mut infos = losses.ask(store, operator);
+        let mut infos = Self::ask(store, operator)?;
         // Servers forget their counts at a restart, but the level of a data directory stays.
         let is_marked = |info: &Info| number(info, "folder_level") >= Some(calls::LEVEL.into());
         let has_marked_directory = infos.iter().any(is_marked);
-        infos.extend(losses.ask(joining, operator));
+        infos.extend(Self::ask(joining, operator)?);
 
         losses.by_split = losses_by_split(&infos);
         if has_marked_directory && losses.by_split.is_empty() {
@@ -39,20 +40,19 @@ impl Losses {
                  their database, so let these clients select the same one"
             ));
         }
-        losses
+        Ok(losses)
     }
 
-    fn ask(&mut self, cluster: &Survey, operator: &Operator) -> Vec<Info> {
+    fn ask(cluster: &Survey, operator: &Operator) -> Result<Vec<Info>, Error> {
         let mut infos = Vec::new();
         if cluster.membership.is_some() {
-            return infos;
+            return Ok(infos);
         }
         let states = operator.states(&cluster.servers);
         if states.iter().all(|(_, info)| info.is_err()) {
             let servers = cluster.servers.join(",");
-            self.others
-                .push(format!("{servers} didn't say in time what clients have sent. Try again"));
-            return infos;
+            let why = format!("{servers} didn't say in time what clients have sent");
+            return Err(Error::new(ErrorKind::Unavailable, why));
         }
         for (server, info) in states {
             match info {
@@ -62,7 +62,7 @@ impl Losses {
                 )),
             }
         }
-        infos
+        Ok(infos)
     }
 }
 

@@ -1,10 +1,12 @@
 //! How a program or the command line reaches servers, and how long it waits for them.
 
+pub use super::retry::Retry;
+
 use super::client::{Answer, Client, Failure, State};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Shows how far long work is, until it is dropped.
 pub type Progress = Box<dyn FnMut(&str)>;
@@ -24,6 +26,8 @@ pub struct Operator {
     pub allows_plain: bool,
     /// No request begins after this time.
     pub deadline: Option<Instant>,
+    /// For how long a command waits for servers that don't answer. Programs have the deadline.
+    pub timeout: Duration,
     /// Without it, warnings go to the log, and errors name no options of `kvraft`.
     pub console: Option<Console>,
 }
@@ -31,6 +35,10 @@ pub struct Operator {
 impl Operator {
     pub(super) fn is_late(&self) -> bool {
         self.deadline.is_some_and(|it| Instant::now() >= it)
+    }
+
+    pub(super) fn retry(&self, timeout: Duration) -> Retry {
+        Retry::new(timeout, self.console.map(|it| it.warn))
     }
 
     pub(super) fn warn(&self, text: &str) {

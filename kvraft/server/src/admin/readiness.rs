@@ -8,21 +8,20 @@ use std::time::{Duration, Instant};
 /// Servers ask each other for news once a second.
 const SPREAD_TIME: Duration = Duration::from_millis(1_500);
 
-/// How long servers may take to hear of a plan, and to serve all slots under it.
+/// How long servers may take to hear of a plan, before that counts as a reason to wait.
 const HEARING_LIMIT: Duration = Duration::from_secs(3);
-const SERVING_LIMIT: Duration = Duration::from_secs(10);
 
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Waits until each server that is up has a plan. The error names a server that has none.
 pub fn wait_until_heard(operator: &Operator, plan: &Plan) -> Result<(), String> {
-    wait(operator, plan, HEARING_LIMIT, |_| Ok(()))
+    wait(operator, plan, Duration::ZERO, |_| Ok(()))
 }
 
 /// Waits until each server that is up knows where a fulfilled plan has the slots, and reaches all
 /// of them.
 pub(super) fn wait_until_served(operator: &Operator, plan: &Plan) -> Result<(), String> {
-    wait(operator, plan, SERVING_LIMIT, |client| {
+    wait(operator, plan, operator.timeout, |client| {
         // On the way, the server learns of most moves.
         client.read_all_slots()?;
         let info = client.info()?;
@@ -39,15 +38,16 @@ pub(super) fn wait_for_former_groups() {
     std::thread::sleep(SPREAD_TIME);
 }
 
-/// Waits until all servers that are up have a plan, and pass a test. A deadline replaces `limit`.
+/// Waits until all servers that are up have a plan, and pass a test.
 fn wait(
     operator: &Operator,
     plan: &Plan,
-    limit: Duration,
+    timeout: Duration,
     test: impl Fn(&mut Client) -> Result<(), String> + Sync,
 ) -> Result<(), String> {
     let servers: Vec<_> = plan.living().flat_map(|group| group.servers.clone()).collect();
-    let end = operator.deadline.unwrap_or(Instant::now() + limit);
+    let end = operator.deadline.unwrap_or(Instant::now() + HEARING_LIMIT);
+    let retry = operator.retry(timeout);
     // Each round begins anew, so short waits would never succeed if the deadline ended a round.
     let operator = Operator { deadline: None, ..operator.clone() };
     loop {
@@ -70,7 +70,7 @@ fn wait(
         };
         match why {
             None => return Ok(()),
-            Some(why) if Instant::now() >= end => return Err(why),
+            Some(why) if Instant::now() >= end => retry.wait(&why)?,
             Some(_) => std::thread::sleep(PAUSE),
         }
     }

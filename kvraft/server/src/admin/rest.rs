@@ -14,6 +14,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// How long to wait for the next slot, in addition to the time for its bytes.
 const STALL_LIMIT: Duration = Duration::from_secs(60);
 
+/// After this time without a moved slot, the user is told.
+const STALL_NOTICE: Duration = Duration::from_secs(3);
+
 /// How many bytes per second even slow servers move, unless the plan says fewer.
 const SLOWEST: u64 = 5_000_000;
 
@@ -24,9 +27,21 @@ pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, 
     let (mut progress, mut timer) = (admin.transport.operator.progress(), StallTimer::default());
     let mut servers = servers.to_vec();
     let mut first_plan = None;
+    let operator = admin.transport.operator.clone();
+    let mut retry = operator.retry(operator.timeout);
     loop {
-        let overview =
-            overview(admin, &servers).map_err(|why| Error::new(ErrorKind::Unavailable, why))?;
+        let overview = match overview(admin, &servers) {
+            Ok(overview) => overview,
+            Err(why) => {
+                // The caller repeats a wait that has a deadline.
+                let has_deadline = operator.deadline.is_some();
+                let kind =
+                    if has_deadline { ErrorKind::Unavailable } else { ErrorKind::StillMoving };
+                retry.wait(&why).map_err(|why| Error::new(kind, why))?;
+                continue;
+            }
+        };
+        retry.on_progress();
         check_no_loss(first_plan.get_or_insert_with(|| overview.plan.clone()), &overview.plan)?;
         // The named servers may leave meanwhile, and be stopped.
         let mut groups: Vec<_> = overview.plan.living().collect();
@@ -40,7 +55,7 @@ pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, 
         let (slots, bytes) = (misplaced(&overview), bytes_to_move(&overview));
         let left = format!("{slots} slots with {:.1} MB still have to move", bytes as f64 / 1e6);
         progress(&left);
-        if let Some(deadline) = admin.transport.operator.deadline {
+        if let Some(deadline) = operator.deadline {
             // The slots of a group that refuses the login would seem to move forever.
             if let Some(denial) = admin.transport.denial.take()
                 && overview.surveys.values().any(Result::is_err)
@@ -60,6 +75,9 @@ pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, 
                 waited.as_secs()
             );
             return Err(Error::new(ErrorKind::StillMoving, message));
+        } else if began.elapsed() >= timer.since + STALL_NOTICE {
+            let why = format!("{left}, but none does: see 'kvraft status'");
+            operator.retry(timer.limit(overview.plan.speed)).show(&why);
         }
         std::thread::sleep(PAUSE);
     }
@@ -106,9 +124,11 @@ impl StallTimer {
             self.since = now;
         }
         self.bytes = self.bytes.max(bytes);
-        let limit =
-            STALL_LIMIT.saturating_add(Duration::from_secs(self.bytes / speed.clamp(1, SLOWEST)));
-        Some(now.saturating_sub(self.since)).filter(|waited| *waited >= limit)
+        Some(now.saturating_sub(self.since)).filter(|waited| *waited >= self.limit(speed))
+    }
+
+    fn limit(&self, speed: u64) -> Duration {
+        STALL_LIMIT.saturating_add(Duration::from_secs(self.bytes / speed.clamp(1, SLOWEST)))
     }
 }
 

@@ -13,20 +13,17 @@ use kvraft_host::host_and_port;
 use kvraft_store::DATABASES;
 use kvraft_store::group::{Layout, Plan, Standing};
 use kvraft_store::slots::{SLOTS, Slot, slot_of_database};
+use std::fmt;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use std::{fmt, thread};
 
 /// Longer timeouts are cut to this one, so that the deadline doesn't overflow.
 const MAX_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 /// The shortest timeout of a wait, which must be enough to ask all groups.
 const MIN_WAIT: Duration = Duration::from_secs(1);
-
-/// The pause before a call is repeated.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// The lowest [speed](StoreAdmin::speed), in bytes per second.
 const MIN_SPEED: u64 = 1_000;
@@ -233,7 +230,7 @@ impl StoreAdmin {
     }
 
     /// Calls `work` with the survey of one of the store's groups. Repeats that while servers don't
-    /// answer, except on the command line, where a person decides.
+    /// answer. For a program, `timeout` limits the whole call.
     fn run<T>(
         &self,
         timeout: Duration,
@@ -243,30 +240,31 @@ impl StoreAdmin {
         let mut operator = self.operator.clone();
         let is_program = operator.console.is_none();
         operator.deadline = is_program.then(|| Instant::now() + timeout.min(MAX_TIMEOUT));
+        let retry = operator.retry(if is_program { MAX_TIMEOUT } else { operator.timeout });
         let mut admin = links::connect(operator)?;
         admin.speed = self.speed;
         let mut last_failure = None;
         loop {
             let error = match self.find_store(&mut admin).and_then(|it| work(&mut admin, &it)) {
-                Err(error) if is_program => error,
+                Err(error) => error,
                 result => return result,
             };
             let is_late = admin.transport.operator.is_late();
             match error.kind() {
-                ErrorKind::Unavailable => {}
+                ErrorKind::Unavailable | ErrorKind::GroupDown { .. } => {}
                 // A check that the deadline has interrupted has found nothing.
                 ErrorKind::Other | ErrorKind::BreaksClients if is_late => {}
                 _ => return Err(error),
             }
             if let Some(denial) = admin.transport.denial.take() {
-                return Err(Error::new(ErrorKind::Denied, denial));
+                return Err(if is_program { Error::new(ErrorKind::Denied, denial) } else { error });
             }
             if is_late {
                 let why = last_failure.unwrap_or(error);
                 return Err(unavailable(format!("no answer within {timeout:?}. {why}")));
             }
+            retry.wait(&error.to_string()).map_err(|why| Error::new(error.kind().clone(), why))?;
             last_failure = Some(error);
-            thread::sleep(PAUSE);
         }
     }
 
@@ -274,7 +272,7 @@ impl StoreAdmin {
     fn find_store(&self, admin: &mut Admin) -> Result<Survey, Error> {
         let Some(plan) = self.known().clone() else {
             one_store::check(&admin.transport.operator, &self.servers).map_err(invalid)?;
-            let advice = self.operator.words("", ". Name servers of the store with --store");
+            let advice = self.operator.words("", ". Name servers of the store with --cluster");
             let survey = finish(admin.survey(&self.servers, None));
             return survey.map_err(|why| unavailable(format!("{why}{advice}")));
         };

@@ -6,11 +6,12 @@ pub use kvraft_server::admin::rest::{bytes_to_move, misplaced};
 use crate::output::{Progress, warn};
 use kvraft_groups::admin::{Error, Overview};
 use kvraft_server::access::Access;
-use kvraft_server::admin::operator::{Console, Operator};
+use kvraft_server::admin::operator::{Console, Operator, Retry};
 use kvraft_server::admin::{links, rest};
 use kvraft_store::group::{GroupId, Layout, Plan};
 use kvraft_store::slots::{Slot, slot_of_database};
 use std::ops::Range;
+use std::time::Duration;
 
 const CONSOLE: Console = Console {
     warn,
@@ -27,8 +28,14 @@ pub fn operator(access: &Access) -> Result<Operator, String> {
         password: access.password()?,
         allows_plain: true,
         deadline: None,
+        timeout: Duration::ZERO,
         console: Some(CONSOLE),
     })
+}
+
+/// Returns the wait for one step, which shows its reasons on standard error.
+pub fn retry(timeout: Duration) -> Retry {
+    Retry::new(timeout, Some(warn))
 }
 
 pub fn connect(access: &Access) -> Result<Admin, String> {

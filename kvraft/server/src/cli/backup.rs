@@ -7,16 +7,20 @@ mod series;
 mod slots;
 
 use crate::client::{
-    Answer, Client, Failure, Info, Servers, has_groups, is_same_cluster, number, role,
+    Answer, Client, Failure, Info, Servers, Timeout, has_groups, is_same_cluster, number,
+    parse_info, role,
 };
 use crate::output::{Progress, print_line, warn};
 use crate::spool::{Spool, is_stream};
 use crate::status::is_outdated;
 use crate::{admin, advice};
+use download::{Stop, repeat};
 use kvraft_host::operator::backup::create_backup;
 use kvraft_host::operator::client::ClientError;
 use kvraft_host::operator::{BackupReport, OnLoss};
 use kvraft_server::access::Access;
+use kvraft_server::admin::links;
+use kvraft_server::admin::operator::Operator;
 use kvraft_server::{GroupsWriter, verify_backup};
 use kvraft_store::group::GroupId;
 use series::Series;
@@ -37,11 +41,16 @@ Exit status:
 const LACKS_DATA: u8 = 3;
 
 const NO_LEADER: &str = "these servers know no leader that answers, so the backup could lack the \
-    latest writes. See 'kvraft status', and try again. If a majority is gone for good, use --folder";
+    latest writes. See 'kvraft status'. If a majority is gone for good, use --folder";
 
-/// The time between two checks of a server, and how many without any progress are an error.
+/// The time between two checks of a server.
 const WAIT: Duration = Duration::from_millis(50);
-const MAX_WAITS: u32 = 2400;
+
+/// After this many checks without any progress, a server counts as stalled.
+const QUIET_WAITS: u32 = 60;
+
+/// How long a server may be stalled while it saves its state.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How often a download begins, if the server replaces its snapshot meanwhile.
 const MAX_DOWNLOADS: u32 = 3;
@@ -69,7 +78,7 @@ pub struct Backup {
     /// Read the directories of stopped servers instead, as when a majority is gone for good. Name
     /// the remaining directories of all groups, or their parent, such as kvraft-data. They are only
     /// read
-    #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with = "named")]
+    #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["named", "cluster"])]
     folder: Vec<PathBuf>,
     /// With --folder: if files are damaged or a group is missing, save what is left, and say what
     /// is lost
@@ -77,6 +86,8 @@ pub struct Backup {
     salvage: bool,
     #[command(flatten)]
     servers: Servers,
+    #[command(flatten)]
+    timeout: Timeout,
 }
 
 pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
@@ -129,7 +140,8 @@ struct Saved {
 fn save(backup: &Backup, path: &Path) -> Result<Saved, String> {
     let write = |file: &mut File, unfinished: &Path| {
         let saved = if backup.folder.is_empty() {
-            save_store(file, &backup.servers)?
+            let timeout = backup.timeout.time;
+            repeat(file, timeout, |file| save_store(file, &backup.servers, timeout))?
         } else {
             let mut progress = Progress::default();
             progress.show("reads the folders, and applies the latest log");
@@ -199,7 +211,7 @@ fn answering(answers: &[(String, Answer)]) -> Vec<SavedServer> {
     answers.iter().filter_map(|it| Some((it.0.clone(), it.1.as_ref().ok()?.0.clone()))).collect()
 }
 
-fn save_store(file: &mut File, servers: &Servers) -> io::Result<Saved> {
+fn save_store(file: &mut File, servers: &Servers, timeout: Duration) -> Result<Saved, Stop> {
     let answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
     let saved = answering(&answers);
     let age = saved.iter().filter_map(|it| number(&it.1, "backup_age_seconds")).min();
@@ -208,7 +220,7 @@ fn save_store(file: &mut File, servers: &Servers) -> io::Result<Saved> {
     let known: Vec<_> =
         saved.iter().filter(|it| has_groups(&it.1)).map(|it| it.0.clone()).collect();
     if !known.is_empty() {
-        return Ok(Saved { previous, ..save_groups(file, &known, &servers.access)? });
+        return Ok(Saved { previous, ..save_groups(file, &known, &servers.access, timeout)? });
     }
     let info = save_cluster(file, servers, answers, None)?;
     Ok(Saved { servers: saved, groups: vec![info], previous, report: None })
@@ -216,37 +228,45 @@ fn save_store(file: &mut File, servers: &Servers) -> io::Result<Saved> {
 
 /// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of
 /// two groups, or in none.
-fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result<Saved> {
-    let mut admin = admin::connect(access).map_err(io::Error::other)?;
-    let overview = admin::overview(&mut admin, known).map_err(io::Error::other)?;
+fn save_groups(
+    file: &mut File,
+    known: &[String],
+    access: &Access,
+    timeout: Duration,
+) -> Result<Saved, Stop> {
+    let operator = Operator { timeout, ..admin::operator(access).map_err(Stop::Fail)? };
+    let mut admin = links::connect(operator).map_err(Stop::Fail)?;
+    let overview = admin::overview(&mut admin, known).map_err(Stop::Wait)?;
     for group in overview.plan.living() {
         if let Some(Err(why)) = overview.surveys.get(&group.id) {
-            return Err(io::Error::other(format!("group {} doesn't answer: {why}", group.number)));
+            return Err(Stop::Wait(format!("group {} doesn't answer: {why}", group.number)));
         }
     }
-    let overview = admin::wait_for_rest(&mut admin, known).map_err(io::Error::other)?;
-    let mut writer = GroupsWriter::new(file, overview.plan.groups.len())?;
+    if !overview.is_at_rest() {
+        warn("kvraft: waits until all slots have moved");
+    }
+    let plan = admin::wait_for_rest(&mut admin, known).map_err(Stop::Fail)?.plan;
+    let mut writer = GroupsWriter::new(file, plan.groups.len())?;
     let mut saved = Saved::default();
-    for group in &overview.plan.groups {
+    for group in &plan.groups {
         let servers = Servers::new(group.servers.clone(), access.clone());
-        let mut answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
-        for (_, answer) in &mut answers {
-            if answer.as_ref().is_ok_and(|it| !is_of_group(&it.0, overview.plan.store, group.id)) {
-                *answer = Err(Failure::Refusal("it doesn't belong to this group".into()));
+        let attempt = |file: &mut File| {
+            let mut answers: Vec<_> = servers.ask().map_err(Stop::Fail)?.collect();
+            for (_, answer) in &mut answers {
+                if answer.as_ref().is_ok_and(|it| !is_of_group(&it.0, plan.store, group.id)) {
+                    *answer = Err(Failure::Refusal("it doesn't belong to this group".into()));
+                }
             }
-        }
-        let own = answering(&answers);
-        if own.iter().any(|it| !is_same_cluster(&it.1, &own[0].1)) {
-            let why = format!("the addresses of group {} lead to several clusters", group.number);
-            return Err(io::Error::other(why));
-        }
-        saved.servers.extend(own);
-        let save = |file: &mut File| {
-            saved.groups.push(save_cluster(file, &servers, answers, Some(overview.plan.version))?);
+            let own = answering(&answers);
+            if own.iter().any(|it| !is_same_cluster(&it.1, &own[0].1)) {
+                return Err(Stop::Fail("its addresses lead to several clusters".into()));
+            }
+            saved.groups.push(save_cluster(file, &servers, answers, Some(plan.version))?);
+            saved.servers.extend(own);
             Ok(())
         };
-        let result = writer.add(group.number, save);
-        result.map_err(|error| io::Error::other(format!("group {}: {error}", group.number)))?;
+        let result = writer.add(group.number, |file| repeat(file, timeout, attempt));
+        result.map_err(|error| Stop::Fail(format!("group {}: {error}", group.number)))?;
     }
     Ok(saved)
 }
@@ -265,19 +285,21 @@ fn save_cluster(
     servers: &Servers,
     answers: Vec<(String, Answer)>,
     plan: Option<u64>,
-) -> io::Result<Info> {
-    let (mut client, server, commit) = choose_server(servers, answers).map_err(io::Error::other)?;
-    let failed = |why: &str| io::Error::other(format!("{server}: {why}"));
+) -> Result<Info, Stop> {
+    let (mut client, server, commit) = choose_server(servers, answers)?;
+    let failed = |why: &str| Stop::Fail(format!("{server}: {why}"));
     if io::stderr().is_terminal() {
         warn(&format!("{server} saves its state, which takes half a minute for a gigabyte"));
     }
     let (start, mut last_id) = (file.stream_position()?, None);
     for attempt in 1..=MAX_DOWNLOADS {
-        let info = wait_for_state(&mut client, commit).map_err(|why| failed(&why))?;
+        let info = wait_for_state(&mut client, commit).map_err(|why| why.at(&server))?;
         if number(&info, "plan_version") != plan {
             return Err(failed("groups or slots have changed meanwhile. Try again"));
         }
-        if download::write(file, &mut client, &info)? {
+        let written = download::write(file, &mut client, &info);
+        // A failure can also be one of the file.
+        if written.map_err(|why| if let Stop::Wait(_) = why { why.at(&server) } else { why })? {
             return Ok(info);
         }
         // Perhaps the server has saved a later state meanwhile.
@@ -302,20 +324,20 @@ fn save_cluster(
 fn choose_server(
     servers: &Servers,
     asked: Vec<(String, Answer)>,
-) -> Result<(Client, String, u64), String> {
-    if let Some((server, Err(why))) = asked.first()
-        && asked.iter().all(|(_, answer)| answer.is_err())
-    {
-        return Err(format!("none of these servers can be used. {server}: {why}"));
+) -> Result<(Client, String, u64), Stop> {
+    let failures = || asked.iter().filter_map(|(server, it)| Some((server, it.as_ref().err()?)));
+    let reasons: Vec<_> = failures().map(|(server, why)| format!("{server}: {why}")).collect();
+    if reasons.len() == asked.len() {
+        let why = format!("none of these servers can be used. {}", reasons.join("; "));
+        let may_pass = failures().any(|it| matches!(it.1, Failure::Silence(_)))
+            && !failures().any(|it| matches!(it.1, Failure::Denied { .. }));
+        return Err(if may_pass { Stop::Wait(why) } else { Stop::Fail(why) });
     }
     let (mut answers, mut commit) = (Vec::new(), None);
     for (server, answer) in asked {
-        match answer {
-            Ok((info, mut client)) => {
-                commit = commit.max(acknowledged(&info, &mut client));
-                answers.push((server, info, client));
-            }
-            Err(why) => warn(&format!("{server}: {why}")),
+        if let Ok((info, mut client)) = answer {
+            commit = commit.max(acknowledged(&info, &mut client));
+            answers.push((server, info, client));
         }
     }
     if commit.is_none()
@@ -333,7 +355,12 @@ fn choose_server(
     let chosen = answers
         .into_iter()
         .max_by_key(|(_, info, _)| (role(info) != "leader", number(info, "applied_index")));
-    let ((server, _, client), commit) = chosen.zip(commit).ok_or(NO_LEADER)?;
+    let Some(((server, _, client), commit)) = chosen.zip(commit) else {
+        return Err(Stop::Wait([reasons, vec![NO_LEADER.into()]].concat().join("; ")));
+    };
+    for reason in &reasons {
+        warn(reason);
+    }
     Ok((client, server, commit))
 }
 
@@ -379,10 +406,10 @@ fn acknowledged(info: &Info, client: &mut Client) -> Option<u64> {
 }
 
 /// Waits until the server has saved a state that covers the entry `commit`.
-fn wait_for_state(client: &mut Client, commit: u64) -> Result<Info, String> {
-    let (mut progress, mut waits) = (None, 0);
+fn wait_for_state(client: &mut Client, commit: u64) -> Result<Info, Stop> {
+    let (mut progress, mut waits, mut retry) = (None, 0, admin::retry(SAVE_TIMEOUT));
     loop {
-        let info = client.info()?;
+        let info = parse_info(&client.command(&["INFO"])?.unwrap_or_default());
         let [saved, applied] = ["snapshot_index", "applied_index"].map(|key| number(&info, key));
         if saved.is_some_and(|saved| saved >= commit) {
             return Ok(info);
@@ -392,13 +419,19 @@ fn wait_for_state(client: &mut Client, commit: u64) -> Result<Info, String> {
             && let Err(error @ (ClientError::Io(_) | ClientError::NeedsAdmin)) =
                 client.command(&["BGSAVE"])
         {
-            return Err(error.to_string());
+            return Err(error.into());
         }
         let now = Some((applied, number(&info, "disk_bytes")));
         waits = if progress == now { waits + 1 } else { 0 };
         progress = now;
-        if waits == MAX_WAITS {
-            return Err("it has made no progress for two minutes: see 'kvraft status'".into());
+        if waits < QUIET_WAITS {
+            retry.on_progress();
+        } else if applied < Some(commit) {
+            return Err(Stop::Wait("it lags behind the leader".into()));
+        } else {
+            retry
+                .wait("the server's snapshot makes no progress: see its log")
+                .map_err(Stop::Fail)?;
         }
         #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
         std::thread::sleep(WAIT);
@@ -409,7 +442,6 @@ fn wait_for_state(client: &mut Client, commit: u64) -> Result<Info, String> {
 #[expect(clippy::disallowed_types, reason = "the server is real")]
 mod tests {
     use super::*;
-    use crate::client::parse_info;
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
     use std::time::Instant;

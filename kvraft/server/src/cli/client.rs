@@ -1,39 +1,64 @@
-//! The servers that a command such as `kvraft status` asks.
+//! The servers that a command asks, and the options by which all commands name them.
 
 pub use kvraft_server::admin::client::*;
 pub use kvraft_server::admin::one_store::{is_same_cluster, members};
 
 use crate::admin::operator;
+use kvraft_host::host_and_port;
 use kvraft_server::access::Access;
 use kvraft_server::admin::one_store;
 use kvraft_server::serve::words;
+use std::time::Duration;
 
-/// The servers that a command asks.
+#[derive(clap::Args)]
+pub struct Addresses {
+    /// Addresses of servers of the cluster, or of any group of its store. Name several, in case one
+    /// fails
+    #[arg(long, visible_alias = "store", value_name = "HOST:PORT,…", value_delimiter = ',')]
+    #[arg(value_parser = parse_addresses, default_values = DEFAULT_SERVERS)]
+    cluster: Vec<String>,
+}
+
+impl Addresses {
+    pub fn list(&self) -> Vec<String> {
+        words(&self.cluster)
+    }
+}
+
+/// Checks the text between two commas. It may be empty, or have several addresses with spaces.
+pub fn parse_addresses(text: &str) -> Result<String, String> {
+    text.split_whitespace().try_for_each(|it| host_and_port(it).map(drop))?;
+    Ok(text.into())
+}
+
+#[derive(clap::Args, Clone, Copy)]
+pub struct Timeout {
+    /// Give up after waiting for this time, as for servers that are busy, frozen or in an election
+    #[arg(id = "wait_time", long = "wait", visible_alias = "timeout", value_name = "TIME")]
+    #[arg(default_value = "30s", value_parser = labrpc::parse_time_option)]
+    pub time: Duration,
+}
+
+/// The servers of a command that also takes their addresses as its last arguments.
 #[derive(clap::Args)]
 pub struct Servers {
-    /// Addresses of all servers
-    #[arg(value_name = "HOST:PORT", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
+    /// Addresses of all servers, in place of --cluster
+    #[arg(value_name = "HOST:PORT", value_delimiter = ',', value_parser = parse_addresses)]
+    #[arg(conflicts_with = "cluster")]
     named: Vec<String>,
-    /// The same, as other commands name them
-    #[arg(
-        long,
-        value_name = "HOST:PORT,…",
-        value_delimiter = ',',
-        conflicts_with = "named",
-        hide = true
-    )]
-    store: Vec<String>,
+    #[command(flatten)]
+    option: Addresses,
     #[command(flatten)]
     pub access: Access,
 }
 
 impl Servers {
-    pub fn new(servers: Vec<String>, access: Access) -> Self {
-        Self { named: servers, store: Vec::new(), access }
+    pub fn new(cluster: Vec<String>, access: Access) -> Self {
+        Self { named: Vec::new(), option: Addresses { cluster }, access }
     }
 
     fn addresses(&self) -> Vec<String> {
-        words(if self.store.is_empty() { &self.named } else { &self.store })
+        if self.named.is_empty() { self.option.list() } else { words(&self.named) }
     }
 
     /// Connects to each server in turn, and asks for its state. Returns each address with the

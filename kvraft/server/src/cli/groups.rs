@@ -2,9 +2,10 @@
 //! slots and databases are.
 
 use crate::admin::{operator, planned_group, show_servers, target_slots};
-use crate::client::DEFAULT_SERVERS;
+use crate::client::{Addresses, Timeout, parse_addresses};
 use crate::output::{print_line, warn};
 use kvraft_server::access::Access;
+use kvraft_server::admin::operator::Operator;
 use kvraft_server::admin::readiness::wait_until_heard;
 use kvraft_server::admin::{self, Error, JoinOptions, StoreAdmin};
 use kvraft_server::serve::size;
@@ -16,10 +17,12 @@ use std::time::Duration;
 
 /// The store that a command changes.
 #[derive(clap::Args)]
+#[command(mut_arg("wait_time", |it| it.long("timeout").visible_alias(None)))]
 pub struct Store {
-    /// Addresses of servers of the store, of any one group
-    #[arg(long = "store", value_name = "HOST:PORT,…", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
-    addresses: Vec<String>,
+    #[command(flatten)]
+    addresses: Addresses,
+    #[command(flatten)]
+    timeout: Timeout,
     /// How many bytes each group gives away in a second, from now on, such as 10MB [at first: 32MB]
     #[arg(long, value_name = "BYTES", value_parser = |text: &str| size(text.trim_end_matches("/s"), 1_000..=u64::MAX))]
     speed: Option<u64>,
@@ -41,6 +44,7 @@ pub struct Change {
 pub struct Join {
     /// Addresses of servers of the new group: a running cluster without keys
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
+    #[arg(value_parser = parse_addresses)]
     servers: Vec<String>,
     /// At the first join, keep database 0 in one group, with collections, Lua and pub/sub
     #[arg(long)]
@@ -109,7 +113,8 @@ pub fn parse_database(text: &str) -> Result<u8, String> {
 
 impl Store {
     fn admin(&self) -> Result<StoreAdmin, String> {
-        Ok(StoreAdmin::new(&self.addresses).with_operator(operator(&self.access)?, self.speed))
+        let operator = Operator { timeout: self.timeout.time, ..operator(&self.access)? };
+        Ok(StoreAdmin::new(self.addresses.list()).with_operator(operator, self.speed))
     }
 }
 

@@ -1,34 +1,33 @@
 //! `kvraft add`, `remove`, `shrink` and `lead` change the membership of a cluster while it serves.
 
+use crate::admin::retry;
 use crate::advice;
-use crate::client::{DEFAULT_SERVERS, Servers};
+use crate::client::{Addresses, Servers, Timeout, number, parse_addresses, role};
 use crate::local::folders::{DEFAULT_DATA, NewServer, next_place};
-use crate::output::{print_line, warn};
+use crate::output::print_line;
 use crate::status::Roster;
 use kvraft_host::Member;
-use kvraft_host::operator::MembershipClient;
+use kvraft_host::operator::{AdminError, Delay, MembershipClient, Unusable};
 use kvraft_rsm::internal::is_same_address;
 use kvraft_server::access::Access;
 use kvraft_server::serve::words;
 use runtime::internal::FolderState;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 
 #[derive(clap::Args)]
+#[group(skip)]
 struct Cluster {
-    /// Addresses of some servers of the cluster. One member that runs is enough
-    #[arg(long = "cluster", value_name = "HOST:PORT,…", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
-    servers: Vec<String>,
-    /// Give up if the change isn't possible within this time
-    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = labrpc::parse_time_option)]
-    wait: Duration,
+    #[command(flatten)]
+    servers: Addresses,
+    #[command(flatten)]
+    timeout: Timeout,
     #[command(flatten)]
     access: Access,
 }
 
 #[derive(clap::Args)]
-#[command(mut_arg("servers", |it| it.requires("address")))]
+#[command(mut_arg("cluster", |it| it.requires("address")))]
 pub struct Add {
     /// The address of the new server, for clients. Without it, the cluster that 'kvraft' runs on
     /// this machine gets a server
@@ -58,21 +57,53 @@ pub struct Chosen {
 }
 
 #[derive(clap::Args)]
+#[command(mut_arg("cluster", |it| it.default_value(None)
+    .help("Addresses of the servers to ask, if not those that stay")))]
 pub struct Shrink {
     /// Addresses of all servers that stay. Each must be a voter
     #[arg(value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
     staying: Vec<String>,
-    /// Give up if a removal isn't possible within this time
-    #[arg(long, value_name = "TIME", default_value = "15s")]
-    #[arg(value_parser = labrpc::parse_time_option)]
-    wait: Duration,
     #[command(flatten)]
-    access: Access,
+    cluster: Cluster,
 }
 
 impl Cluster {
     fn client(&self) -> Result<MembershipClient, String> {
-        self.configure(MembershipClient::new(words(&self.servers)))
+        self.configure(MembershipClient::new(self.servers.list()))
+    }
+
+    /// Repeats a call until one of the named servers answers. The call then waits for a leader.
+    fn call<T>(&self, call: impl Fn() -> Result<T, AdminError>) -> Result<T, String> {
+        let retry = retry(self.timeout.time);
+        loop {
+            let error = match call() {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
+            };
+            let is_silence = error.unusable_servers().any(|it| !it.is_refusal());
+            if !is_silence || error.unusable_servers().any(Unusable::is_refusal) {
+                return Err(advice::admin(&error));
+            }
+            retry.wait(&advice::admin(&error))?;
+        }
+    }
+
+    /// Returns the leader's membership. That of another server may lack the latest change.
+    fn members_of_leader(&self, client: &MembershipClient) -> Result<Vec<Member>, String> {
+        let retry = retry(self.timeout.time);
+        loop {
+            let addresses = self.call(|| client.members())?.into_iter().map(|it| it.address);
+            let states = Servers::new(addresses.collect(), self.access.clone()).states()?;
+            let infos = states.into_iter().filter_map(|(server, info)| Some((server, info.ok()?)));
+            let leaders = infos.filter(|it| role(&it.1) == "leader");
+            if let Some((leader, _)) = leaders.max_by_key(|it| number(&it.1, "term")) {
+                // The named servers stay in the list, so that another cluster is noticed.
+                let mut client = client.clone();
+                client.servers.insert(0, leader);
+                return self.call(|| client.members());
+            }
+            retry.wait(&advice::delay(&Delay::NoLeader))?;
+        }
     }
 
     /// Returns the membership as the leader knows it, if that is one of these members.
@@ -82,20 +113,12 @@ impl Cluster {
     }
 
     fn configure(&self, mut client: MembershipClient) -> Result<MembershipClient, String> {
-        client.timeout = self.wait;
+        client.timeout = self.timeout.time;
         client.checks_addresses = true;
         client.certificates.clone_from(&self.access.certificates);
         client.password = self.access.password()?;
-        // The reason comes once a second, but is shown only when it changes.
-        let shown = Mutex::new(String::new());
-        client.on_wait = std::sync::Arc::new(move |delay| {
-            let reason = advice::delay(delay);
-            let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
-            if *shown != reason {
-                warn(&format!("waits: {reason}"));
-                *shown = reason;
-            }
-        });
+        let retry = retry(client.timeout);
+        client.on_wait = Arc::new(move |delay| retry.show(&advice::delay(delay)));
         Ok(client)
     }
 }
@@ -115,7 +138,7 @@ pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(),
     let is_local = address.is_none();
     let NewServer { cluster: client, address, folder } = match (address, folder) {
         (Some(address), Some(folder)) => NewServer {
-            cluster: MembershipClient::new(words(&cluster.servers)),
+            cluster: MembershipClient::new(cluster.servers.list()),
             address: address.clone(),
             folder: folder.clone(),
         },
@@ -130,9 +153,8 @@ pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(),
             folder.display()
         );
     }
-    let added = client.add(&address, &folder, *replaces);
-    let number =
-        added.map_err(|error| format!("can't add {address}: {}", advice::admin(&error)))?;
+    let added = cluster.call(|| client.add(&address, &folder, *replaces));
+    let number = added.map_err(|why| format!("can't add {address}: {why}"))?;
     let (folder, access) = (folder.display(), access_options(&cluster.access));
     print_line!("{folder} is the folder of server {number} at {address}.")?;
     if is_local {
@@ -162,8 +184,8 @@ pub fn remove(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
     let client = cluster.client()?;
     // Afterwards, no server knows the address. If none answers, the removal says why.
     let mut members = client.members().unwrap_or_default();
-    let result = client.remove(*number);
-    result.map_err(|error| format!("can't remove server {number}: {}", advice::admin(&error)))?;
+    let result = cluster.call(|| client.remove(*number));
+    result.map_err(|why| format!("can't remove server {number}: {why}"))?;
     let removed = members.iter().find(|it| it.id == *number);
     let place = removed.map(|it| format!(" at {}", it.address)).unwrap_or_default();
     print_line!(
@@ -177,16 +199,21 @@ pub fn remove(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
     Ok(())
 }
 
-pub fn shrink(Shrink { staying, wait, access }: &Shrink) -> Result<(), String> {
-    let cluster = Cluster { servers: words(staying), wait: *wait, access: access.clone() };
-    let client = cluster.client()?;
-    let members = client.members().map_err(|error| {
-        format!("can't ask the cluster for its members: {}", advice::admin(&error))
-    })?;
-    let stays = |member: &Member| cluster.servers.iter().any(|it| is_at(member, it));
+pub fn shrink(Shrink { staying, cluster }: &Shrink) -> Result<(), String> {
+    let (named, mut client) = (words(staying), cluster.client()?);
+    parse_addresses(&named.join(" "))?;
+    if named.is_empty() {
+        return Err("name the servers that stay".into());
+    }
+    if client.servers.is_empty() {
+        client.servers.clone_from(&named);
+    }
+    let members = cluster.members_of_leader(&client);
+    let members = members.map_err(|why| format!("can't ask the cluster for its members: {why}"))?;
+    let stays = |member: &Member| named.iter().any(|it| is_at(member, it));
     let (staying, mut leaving): (Vec<_>, Vec<_>) = members.iter().cloned().partition(stays);
     // Otherwise a typing error would remove a server that should stay.
-    for address in &cluster.servers {
+    for address in &named {
         if !staying.iter().any(|member| member.is_voter && is_at(member, address)) {
             let voters = members.iter().filter(|it| it.is_voter).map(|it| it.address.as_str());
             return Err(format!(
@@ -196,21 +223,22 @@ pub fn shrink(Shrink { staying, wait, access }: &Shrink) -> Result<(), String> {
         }
     }
     let addresses = members.iter().map(|it| it.address.clone()).collect();
-    let states = Servers::new(addresses, access.clone()).states()?;
-    let runs = |member: &Member| states.iter().any(|(at, it)| is_at(member, at) && it.is_ok());
-    if !leaving.is_empty()
-        && let Some(down) = staying.iter().find(|member| !runs(member))
-    {
-        return Err(format!(
-            "{} is to stay, but doesn't answer, so nothing is removed. Start or replace it first",
-            down.address
-        ));
+    let servers = Servers::new(addresses, cluster.access.clone());
+    let retry = retry(cluster.timeout.time);
+    while !leaving.is_empty() {
+        let states = servers.states()?;
+        let runs = |member: &Member| states.iter().any(|(at, it)| is_at(member, at) && it.is_ok());
+        let Some(Member { address, .. }) = staying.iter().find(|member| !runs(member)) else {
+            // Dead servers go first, because the majority may need the others until then.
+            leaving.sort_by_key(runs);
+            break;
+        };
+        let waited = retry.wait(&format!("{address} is to stay, but doesn't answer"));
+        waited.map_err(|why| format!("{why}, so nothing is removed. Start or replace it first"))?;
     }
-    // Dead servers go first, because the majority may need the others until then.
-    leaving.sort_by_key(runs);
     for Member { id, address, .. } in &leaving {
-        let result = client.remove(*id);
-        result.map_err(|error| format!("can't remove server {id}: {}", advice::admin(&error)))?;
+        let result = cluster.call(|| client.remove(*id));
+        result.map_err(|why| format!("can't remove server {id}: {why}"))?;
         print_line!("Server {id} at {address} is removed. Stop it.")?;
     }
     match cluster.roster(&staying) {
@@ -224,7 +252,8 @@ fn is_at(member: &Member, address: &str) -> bool {
 }
 
 pub fn lead(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
-    let result = cluster.client()?.lead(*number);
-    result.map_err(|error| format!("can't let server {number} lead: {}", advice::admin(&error)))?;
+    let client = cluster.client()?;
+    let result = cluster.call(|| client.lead(*number));
+    result.map_err(|why| format!("can't let server {number} lead: {why}"))?;
     print_line!("Server {number} leads.")
 }

@@ -27,16 +27,14 @@ mod wire;
 
 pub use estimate::Estimate;
 
-use crate::client::{DEFAULT_SERVERS, Servers};
+use crate::client::{Addresses, Timeout};
 use crate::output::warn;
 use address::Address;
 use databases::Choice;
 use kvraft_server::access::Access;
-use kvraft_server::serve::words;
 use link::Link;
 use source::Source;
 use std::process::ExitCode;
-use std::time::Duration;
 use target::Target;
 
 pub use direction::Direction;
@@ -44,18 +42,16 @@ pub use direction::Direction;
 // The options of both commands.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Addresses of the cluster's servers. Name several, in case one fails
-    #[arg(long, alias = "store", value_name = "HOST:PORT,…", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
-    cluster: Vec<String>,
+    #[command(flatten)]
+    servers: Addresses,
     /// Copy only these databases, and not all. Each keeps its number
     #[arg(long, alias = "databases", value_name = "N,…", value_delimiter = ',', value_parser = parse_number)]
     database: Vec<u32>,
     /// Replace the keys that the target has already, instead of leaving them out
     #[arg(long)]
     replace: bool,
-    /// Give up if the cluster doesn't answer for this time
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = labrpc::parse_time_option)]
-    wait: Duration,
+    #[command(flatten)]
+    timeout: Timeout,
     #[command(flatten)]
     access: Access,
 }
@@ -83,14 +79,7 @@ impl Options {
 
     /// Returns the addresses of the cluster's servers.
     pub fn cluster(&self) -> Result<Vec<Address>, String> {
-        let (servers, password) = (words(&self.cluster), self.access.password()?);
-        if servers.is_empty() {
-            return Err("--cluster names no server".into());
-        }
-        Servers::new(servers.clone(), self.access.clone()).check_one_store()?;
-        let certificates = &self.access.certificates;
-        let address = |server| Address::of_cluster(server, certificates.clone(), password.clone());
-        Ok(servers.into_iter().map(address).collect())
+        Address::all_of_cluster(&self.servers, &self.access)
     }
 }
 
@@ -108,12 +97,12 @@ pub fn run(
         (None, None) => Choice::Listed(options.database.iter().copied().collect()),
         (from, to) => Choice::Renumbered { from: from.unwrap_or(0), to: to.unwrap_or(0) },
     };
-    let address = match direction {
-        Direction::Import => sources[0].clone(),
-        Direction::Export => Link::new(direction, sources.to_vec(), options.wait).find_server()?,
+    let link = |servers| Link::new(direction, servers, options.timeout.time);
+    let mut source = match direction {
+        Direction::Import => Source::connect(sources[0].clone(), free_memory)?,
+        Direction::Export => Source::of_cluster(link(sources.to_vec()), free_memory)?,
     };
-    let mut source = Source::connect(address, free_memory)?;
-    let mut target = Target::connect(Link::new(direction, targets, options.wait), options.replace)?;
+    let mut target = Target::connect(link(targets), options.replace)?;
     estimate::check(estimate, &choice, &mut source, &mut target, &options.access)
         .map_err(|why| format!("{why}\nNothing was copied."))?;
     if estimate == Estimate::Only {

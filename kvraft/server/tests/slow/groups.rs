@@ -206,7 +206,7 @@ fn a_dead_group_stops_only_its_own_slots_until_it_is_given_up() {
     assert!(client.ask("GET bar").contains("or a slot is still on its way"));
     fails(&format!("status --check {}", machine.address(2)), "should have slots 0-8191");
     fails(
-        &format!("backup {} {}", machine.path("file"), machine.address(2)),
+        &format!("backup {} {} --wait 1s", machine.path("file"), machine.address(2)),
         "group 1 doesn't answer",
     );
 
@@ -409,7 +409,10 @@ fn a_join_checks_certificates_and_passwords_before_it_changes_anything() {
     let status = format!("status {} {access}", machine.address(1));
     let both = [&one, &two].map(|folder| fs::read_to_string(authority(folder)).unwrap()).concat();
     fs::write(authority(&one), &both).unwrap();
-    fails(&join, &format!("{} can't reach {}", machine.address(2), machine.address(1)));
+    fails(
+        &format!("{join} --timeout 1s"),
+        &format!("{} can't reach {}", machine.address(2), machine.address(1)),
+    );
     let (_, output) = deadline::until_some(|| Some(run(&status)).filter(|(is_ok, _)| *is_ok));
     assert!(!output.contains("group"), "{output}");
     fs::write(authority(&two), &both).unwrap();

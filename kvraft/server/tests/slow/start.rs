@@ -107,7 +107,8 @@ fn spare_servers_come_and_go_with_their_old_directories() {
     fails(&format!("{shrink},127.0.0.1:1"), "127.0.0.1:1 isn't a voter, so nothing is removed");
     // Only one of the two learns of its removal.
     stop(fifth);
-    fails(&format!("{shrink},{}", machine.address(5)), "is to stay, but doesn't answer");
+    let hasty = shrink.replace("--wait 2m", "--wait 1s");
+    fails(&format!("{hasty},{}", machine.address(5)), "is to stay, but doesn't answer");
     succeeds(&shrink, &format!("at {} is removed", machine.address(4)));
     expect_log(&machine, "4", "has been removed");
     stop(fourth);

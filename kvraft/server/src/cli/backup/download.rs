@@ -1,17 +1,76 @@
-//! Copies the snapshot of a server into a backup.
+//! Copies the snapshot of a server into a backup, and begins again if that server fails.
 
+use crate::admin::retry;
 use crate::advice;
-use crate::client::{Client, Info, has_groups, number};
+use crate::client::{Client, Failure, Info, has_groups, number};
+use kvraft_host::operator::client::ClientError;
 use kvraft_rsm::internal::OfflineState;
 use kvraft_server::BackupWriter;
 use kvraft_store::Store;
 use kvraft_store::internal::large;
 use runtime::internal::began_after_0_4;
 use std::fs::File;
-use std::io::{self, BufWriter};
+use std::io::{self, BufWriter, Seek, SeekFrom};
+use std::time::Duration;
+
+/// Why an attempt has ended.
+pub enum Stop {
+    /// Another attempt may succeed, later or at another server.
+    Wait(String),
+    Fail(String),
+}
+
+impl Stop {
+    pub fn at(self, server: &str) -> Self {
+        match self {
+            Self::Wait(why) => Self::Wait(format!("{server}: {why}")),
+            Self::Fail(why) => Self::Fail(format!("{server}: {why}")),
+        }
+    }
+}
+
+impl From<io::Error> for Stop {
+    fn from(error: io::Error) -> Self {
+        Self::Fail(error.to_string())
+    }
+}
+
+impl From<ClientError> for Stop {
+    fn from(error: ClientError) -> Self {
+        if error.is_refusal() {
+            return Self::Fail(advice::client(&error));
+        }
+        Self::Wait(Failure::of(error).into())
+    }
+}
+
+/// Repeats an attempt to append to a file, without what earlier attempts have written.
+pub fn repeat<T>(
+    file: &mut File,
+    timeout: Duration,
+    mut attempt: impl FnMut(&mut File) -> Result<T, Stop>,
+) -> io::Result<T> {
+    let (start, mut retry) = (file.stream_position()?, retry(timeout));
+    let mut furthest = start;
+    loop {
+        let why = match attempt(file) {
+            Ok(value) => return Ok(value),
+            Err(Stop::Fail(why)) => return Err(io::Error::other(why)),
+            Err(Stop::Wait(why)) => why,
+        };
+        // A download can take longer than the timeout.
+        if file.stream_position()? > furthest {
+            furthest = file.stream_position()?;
+            retry.on_progress();
+        }
+        file.set_len(start)?;
+        file.seek(SeekFrom::Start(start))?;
+        retry.wait(&why).map_err(io::Error::other)?;
+    }
+}
 
 /// Appends the saved state to a file. Returns false if the server no longer has all parts.
-pub fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bool> {
+pub fn write(file: &mut File, client: &mut Client, info: &Info) -> Result<bool, Stop> {
     let field =
         |key| number(info, key).ok_or_else(|| io::Error::other(format!("no {key} in INFO")));
     let mut file = BackupWriter::new(BufWriter::new(file), field("snapshot_index")?)?;
@@ -20,7 +79,7 @@ pub fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bo
     let mut parts = Vec::new();
     for part in 0..field("snapshot_parts")? {
         let command = ["SNAPSHOTPART", &id, &part.to_string(), "GROUP"];
-        let Some(part) = ask(client, &command[..3 + usize::from(has_groups(info))])? else {
+        let Some(part) = client.command(&command[..3 + usize::from(has_groups(info))])? else {
             return Ok(false);
         };
         parts.push(part);
@@ -34,7 +93,7 @@ pub fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bo
         parts.drain(..).try_for_each(|part| file.add(&part))?;
     }
     if !parts.is_empty() {
-        return Err(io::Error::other("the end of the snapshot is missing"));
+        return Err(Stop::Fail("the end of the snapshot is missing".into()));
     }
     file.finish()?.into_inner().map_err(io::IntoInnerError::into_error)?;
     Ok(true)
@@ -42,18 +101,14 @@ pub fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bo
 
 /// Returns whether the id of its cluster gives a store the databases above 0. A restored cluster
 /// gets a new id, so the state in the backup must say it. With groups, the plan does.
-fn has_databases_by_id(client: &mut Client, info: &Info) -> io::Result<bool> {
+fn has_databases_by_id(client: &mut Client, info: &Info) -> Result<bool, Stop> {
     let is_store = info.contains_key("collections");
     if !is_store || has_groups(info) {
         return Ok(false);
     }
     // `INFO` has only a part of the id.
-    let members = ask(client, &["MEMBERS"])?.unwrap_or_default();
+    let members = client.command(&["MEMBERS"])?.unwrap_or_default();
     let members = String::from_utf8_lossy(&members);
     let id = members.split_whitespace().nth(1).and_then(|it| u64::from_str_radix(it, 16).ok());
-    id.map(began_after_0_4).ok_or_else(|| io::Error::other("the server doesn't name its cluster"))
-}
-
-fn ask(client: &mut Client, command: &[&str]) -> io::Result<Option<Vec<u8>>> {
-    client.command(command).map_err(|error| io::Error::other(advice::client(&error)))
+    id.map(began_after_0_4).ok_or_else(|| Stop::Fail("the server doesn't name its cluster".into()))
 }

@@ -3,7 +3,9 @@
 
 use super::tls;
 use super::wire::{Command, command};
+use crate::client::{Addresses, Servers};
 use kvraft_host::operator::client::{Client, ClientError};
+use kvraft_server::access::Access;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -35,6 +37,17 @@ impl Address {
         password: Option<String>,
     ) -> Self {
         Self { server, cluster: Some(ClusterAccess { certificates, password }), ..Self::default() }
+    }
+
+    /// Returns the named servers, if they are of one store.
+    pub fn all_of_cluster(named: &Addresses, access: &Access) -> Result<Vec<Self>, String> {
+        let (servers, password) = (named.list(), access.password()?);
+        if servers.is_empty() {
+            return Err("--cluster names no server".into());
+        }
+        Servers::new(servers.clone(), access.clone()).check_one_store()?;
+        let address = |it| Self::of_cluster(it, access.certificates.clone(), password.clone());
+        Ok(servers.into_iter().map(address).collect())
     }
 
     /// Reads the address of Redis. An error lacks its subject.
@@ -89,6 +102,12 @@ impl Address {
         match &self.cluster {
             Some(ClusterAccess { certificates, password }) => {
                 let (certificates, password) = (certificates.as_deref(), password.as_deref());
+                // A frozen server accepts connections. So it costs a second, and not the timeout.
+                let mut probe = Client::connect(&self.server, certificates, None)?;
+                if let Err(error @ ClientError::Io(_)) = probe.command(&["PING"]) {
+                    return Err(error);
+                }
+                drop(probe);
                 let mut client =
                     Client::with_timeout(&self.server, certificates, password, timeout)?;
                 // Its error says if a password or TLS is missing.

@@ -3,7 +3,7 @@
 use super::key::{Key, Stop, Ttl, Type, check, ensure};
 use super::pieces::{PAGE, Piece, Pieces};
 use super::report::{CHANGED, FIELD_TTLS, HIDDEN_FIELD_TTLS, LONG_NAME, SPLIT};
-use super::seen::Seen;
+use super::seen::{SCANS, Seen};
 use super::source::{CUT_OFF, Read, Source};
 use super::target::{BATCH_BYTES, Target};
 use super::wire::{Command, Reply, command, size};
@@ -48,12 +48,17 @@ impl<'a> Copier<'a> {
     pub fn copy_all(mut self, total: Option<u64>) -> Result<Seen, String> {
         let total = total.map_or_else(String::new, |it| format!(" of {it}"));
         let stage = if self.target.tally.is_some() { "estimating the size: " } else { "" };
-        let mut pages = Pieces::of_names();
+        let (mut pages, mut scans) = (Pieces::of_names(), 1);
         loop {
             self.progress.show(&format!("{stage}{}{total} keys", self.seen.count()));
             let page = match pages.next(self.source) {
                 Ok(Some(page)) => page,
                 Ok(None) | Err(Stop::Vanished) => break,
+                // Another server of the cluster has taken over. Keys that were seen are skipped.
+                Err(Stop::Failed(why)) if why.contains("ERR cursor") && scans < SCANS => {
+                    (pages, scans) = (Pieces::of_names(), scans + 1);
+                    continue;
+                }
                 Err(Stop::Failed(why)) => return Err(why),
                 Err(Stop::LeftOut(why)) => {
                     return Err(self.source.failure(format_args!("SCAN stops at {why}")));

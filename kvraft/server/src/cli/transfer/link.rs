@@ -1,4 +1,6 @@
-//! The connection to the target. If a server of the cluster doesn't answer, commands are repeated
+//! The connection to the cluster, or to a Redis that is written to.
+//!
+//! If a server of the cluster doesn't answer, commands are repeated
 //! at another one. Redis has no `ONCE`, so nothing is repeated there.
 
 use super::address::Address;
@@ -6,14 +8,16 @@ use super::databases::Selected;
 use super::direction::Direction;
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::advice;
+use crate::client::Failure;
+use crate::output::warn;
 use kvraft_host::operator::client::{Client, ClientError};
 use kvraft_resp::ErrorReply;
+use kvraft_server::admin::operator::Retry;
 use std::io::ErrorKind;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How long a server may take for a batch. It gets another second for each MiB of a large value.
 const TIMEOUT: Duration = Duration::from_secs(10);
-pub const PAUSE: Duration = Duration::from_millis(100);
 
 /// No server takes a longer value.
 pub const MAX_BULK: usize = 512 << 20;
@@ -24,6 +28,8 @@ pub struct Link {
     servers: Vec<Address>,
     /// For how long commands are repeated.
     pub wait: Duration,
+    /// Shows the reasons to wait.
+    pub warn: Option<fn(&str)>,
     client: Option<Client>,
     timeout: Duration,
     /// The servers that have got strings, and haven't answered.
@@ -32,11 +38,16 @@ pub struct Link {
 
 impl Link {
     pub fn new(direction: Direction, servers: Vec<Address>, wait: Duration) -> Self {
-        Self { direction, servers, wait, client: None, timeout: TIMEOUT, hung: Vec::new() }
+        let (timeout, hung) = (TIMEOUT, Vec::new());
+        Self { direction, servers, wait, warn: Some(warn), client: None, timeout, hung }
     }
 
     pub fn server(&self) -> &str {
         &self.servers[0].server
+    }
+
+    pub fn retry(&self) -> Retry {
+        Retry::new(self.wait, self.warn)
     }
 
     pub fn addresses(&self) -> Vec<String> {
@@ -44,9 +55,9 @@ impl Link {
     }
 
     /// Returns a server of the cluster that can read.
-    pub fn find_server(mut self) -> Result<Address, String> {
+    pub fn find_server(&mut self) -> Result<Address, String> {
         self.ask(command!["EXISTS", ""])?;
-        Ok(self.servers.swap_remove(0))
+        Ok(self.servers[0].clone())
     }
 
     pub fn select(&mut self, database: u32) -> Result<Selected, String> {
@@ -85,18 +96,22 @@ impl Link {
     /// Repeats commands until each has a result, or an error that a later attempt would give too.
     pub fn repeat(&mut self, commands: &[Command]) -> Result<Vec<Reply>, String> {
         let largest = commands.iter().map(|it| size(it)).max().unwrap_or(0);
-        let timeout = TIMEOUT + Duration::from_secs(largest as u64 >> 20);
+        let is_cluster = self.servers[0].is_cluster();
+        // Redis gets only one attempt.
+        let usual = if is_cluster { TIMEOUT } else { self.wait.max(TIMEOUT) };
+        let timeout = usual.saturating_add(Duration::from_secs(largest as u64 >> 20));
         if timeout > self.timeout {
             (self.timeout, self.client) = (timeout, None);
         }
-        if !self.servers[0].is_cluster() {
-            let result = self.attempt(commands);
-            return result
-                .map_err(|error| format!("can't use Redis at {}: {error}", self.server()));
-        }
-        let (start, mut refusals) = (Instant::now(), 0);
+        let retry = Retry::new(if is_cluster { self.wait } else { timeout }, self.warn);
+        let mut refusals = 0;
         loop {
-            let why = match self.attempt(commands) {
+            let server = self.server().to_string();
+            let result = retry.watch(&server, || self.attempt(commands));
+            if !is_cluster {
+                return result.map_err(|error| format!("can't use Redis at {server}: {error}"));
+            }
+            let why = match result {
                 Ok(replies) => match replies.iter().find(|it| is_transient(it)) {
                     Some(reply) => reply.error().unwrap_or_default().into(),
                     None => return Ok(replies),
@@ -107,29 +122,21 @@ impl Link {
                     let hangs = matches!(&error, ClientError::Io(error)
                         if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
                     if hangs && self.client.is_some() && commands.iter().any(|it| it[0] == b"SET") {
-                        self.hung.push(self.server().into());
+                        self.hung.push(server.clone());
                     }
-                    advice::client(&error)
+                    if error.is_refusal() {
+                        advice::client(&error)
+                    } else {
+                        Failure::of(error).into()
+                    }
                 }
             };
             self.client = None;
-            if start.elapsed() > self.wait || refusals == self.servers.len() {
-                return Err(format!("can't use the cluster: {}: {why}", self.server()));
-            }
+            let why = format!("{server}: {why}");
+            let waited = if refusals == self.servers.len() { Err(why) } else { retry.wait(&why) };
+            waited.map_err(|why| format!("can't use the cluster: {why}"))?;
             self.servers.rotate_left(1);
-            std::thread::sleep(PAUSE);
         }
-    }
-
-    /// Pauses and returns true if a write, first sent at `start`, should wait for the disks. A copy
-    /// can outrun the snapshots, and deleted keys leave the disks only with the next one.
-    pub fn pauses_for_disks(&self, reply: &Reply, start: Instant) -> bool {
-        let waits =
-            reply.known_error() == Some(ErrorReply::DiskFull) && start.elapsed() <= self.wait;
-        if waits {
-            std::thread::sleep(PAUSE);
-        }
-        waits
     }
 
     fn attempt(&mut self, commands: &[Command]) -> Result<Vec<Reply>, ClientError> {
@@ -151,6 +158,13 @@ impl Link {
             let _ = exchange(client, &[command], MAX_BULK);
         }
     }
+}
+
+/// Pauses and returns true if a write should wait for the disks. A copy can outrun the snapshots,
+/// and deleted keys leave the disks only with the next one.
+pub fn pauses_for_disks(reply: &Reply, retry: &Retry) -> bool {
+    reply.known_error() == Some(ErrorReply::DiskFull)
+        && retry.wait(ErrorReply::DiskFull.text()).is_ok()
 }
 
 /// Returns whether a retry can succeed, later or at another server.

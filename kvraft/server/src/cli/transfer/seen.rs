@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 /// A TTL is known a little late, so the source may drop a key this much earlier.
 const TTL_SLACK: Duration = Duration::from_secs(1);
 
-/// How often a scan of the target starts, at most. A cursor is lost with its server.
-const SCANS: usize = 10;
+/// How often a scan of a cluster starts, at most. A cursor is lost with its server.
+pub const SCANS: usize = 10;
 
 /// Stands for a name, which can have 64 KiB. With 128 bits, no two names have the same one.
 type Fingerprint = [u64; 2];

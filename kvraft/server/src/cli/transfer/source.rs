@@ -4,9 +4,11 @@
 use super::address::Address;
 use super::changes::Counters;
 use super::databases::Selected;
+use super::link::Link;
 use super::memory::{Memory, SETTINGS};
 use super::tls;
 use super::wire::{Command, Reply, command, exchange, size};
+use crate::admin::retry;
 use crate::client::{Info, number};
 use kvraft_host::operator::client::Client;
 use kvraft_resp::ErrorReply;
@@ -37,9 +39,15 @@ pub struct Read {
     pub bytes: u64,
 }
 
+enum Connection {
+    OneServer(Client),
+    /// Any server of the cluster can go on with the reads.
+    Cluster(Link),
+}
+
 pub struct Source {
     pub address: Address,
-    client: Client,
+    connection: Connection,
     has_answered: bool,
     /// Its state before the copy.
     pub before: Counters,
@@ -54,8 +62,21 @@ pub struct Source {
 
 impl Source {
     pub fn connect(address: Address, free_memory: Option<u64>) -> Result<Self, String> {
+        Self::new(open(&address)?, address, free_memory)
+    }
+
+    pub fn of_cluster(mut link: Link, free_memory: Option<u64>) -> Result<Self, String> {
+        let address = link.find_server()?;
+        Self::new(Connection::Cluster(link), address, free_memory)
+    }
+
+    fn new(
+        connection: Connection,
+        address: Address,
+        free_memory: Option<u64>,
+    ) -> Result<Self, String> {
         let mut source = Self {
-            client: open(&address)?,
+            connection,
             address,
             has_answered: false,
             before: Counters::default(),
@@ -120,13 +141,17 @@ impl Source {
         if self.address.database.unwrap_or(0) == database {
             return Ok(Selected::Done);
         }
+        if let Connection::Cluster(link) = &mut self.connection {
+            let selected = link.select(database)?;
+            if matches!(selected, Selected::Done) {
+                self.address.database = Some(database);
+            }
+            return Ok(selected);
+        }
         let reply = self.ask(command!["SELECT", database.to_string()])?;
         match (reply.error(), reply.code()) {
             (None, _) => self.address.database = Some(database),
-            (Some(error), Some("ERR")) => return Ok(Selected::Refused(error.into())),
-            (Some(error), _) if reply.is_denied() => {
-                // The cluster has left the earlier database nevertheless.
-                self.reconnect()?;
+            (Some(error), code) if code == Some("ERR") || reply.is_denied() => {
                 return Ok(Selected::Refused(error.into()));
             }
             (Some(error), _) => return Err(self.failure(error)),
@@ -135,7 +160,7 @@ impl Source {
     }
 
     fn reconnect(&mut self) -> Result<(), String> {
-        self.client = open(&self.address)?;
+        self.connection = open(&self.address)?;
         // A cursor means something else to another process.
         if self.log_in()?.get("run_id") != self.before.info.get("run_id") {
             return Err(self.failure("it has restarted, or another server has taken its address"));
@@ -144,7 +169,11 @@ impl Source {
     }
 
     fn exchange(&mut self, commands: &[Command]) -> io::Result<Vec<Reply>> {
-        let replies = exchange(&mut self.client, commands, self.max_value);
+        let replies = match &mut self.connection {
+            Connection::OneServer(client) => retry(TIMEOUT)
+                .watch(&self.address.server, || exchange(client, commands, self.max_value)),
+            Connection::Cluster(link) => link.repeat(commands).map_err(io::Error::other),
+        };
         self.has_answered |= replies.is_ok();
         replies
     }
@@ -306,7 +335,10 @@ impl Source {
     }
 }
 
-fn open(address: &Address) -> Result<Client, String> {
+fn open(address: &Address) -> Result<Connection, String> {
     let server = &address.server;
-    address.open(TIMEOUT).map_err(|error| format!("can't connect to the source {server}: {error}"))
+    let client = retry(TIMEOUT).watch(server, || address.open(TIMEOUT));
+    client
+        .map(Connection::OneServer)
+        .map_err(|error| format!("can't connect to the source {server}: {error}"))
 }

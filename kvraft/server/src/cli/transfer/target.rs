@@ -12,7 +12,7 @@
 use super::cluster_mode::TempKeyNames;
 use super::databases::Selected;
 use super::direction::Direction;
-use super::link::{Link, MAX_BULK, PAUSE};
+use super::link::{Link, MAX_BULK, pauses_for_disks};
 use super::memory::Memory;
 use super::report::{DELETED_ENTRY, TransferReport};
 use super::tally::{Tally, adds_rows};
@@ -24,7 +24,6 @@ use kvraft_store::{DATABASES, MAX_KEY, MAX_VALUE};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::rc::Rc;
-use std::time::Instant;
 
 /// A batch is sent when it has this many bytes or words. Other clients wait while it runs.
 pub const BATCH_BYTES: usize = 1 << 20;
@@ -246,8 +245,8 @@ impl Target {
         let buffer = strings.iter().map(|it| size(it)).max().unwrap_or(0);
         self.check_memory(bytes + in_lua + buffer, words)?;
         for (set, mut reply) in strings.iter().zip(self.link.repeat(&strings)?) {
-            let start = Instant::now();
-            while self.link.pauses_for_disks(&reply, start) {
+            let retry = self.link.retry();
+            while pauses_for_disks(&reply, &retry) {
                 reply = self.link.ask(set.clone())?;
             }
             if reply.code() == Some("ERR") {
@@ -371,14 +370,13 @@ impl Target {
         }
         let length = self.length_of_temp_key(command)?;
         let mut reply = self.run_once(command)?;
-        let start = Instant::now();
+        let retry = self.link.retry();
         while reply.known_error() == Some(ErrorReply::Forgotten)
-            && start.elapsed() <= self.link.wait
+            && retry.wait("the database moves to another group").is_ok()
         {
             if self.length_of_temp_key(command)? > length {
                 return Ok(Reply::Null);
             }
-            std::thread::sleep(PAUSE);
             self.number = 0;
             reply = self.run_once(command)?;
         }
@@ -414,12 +412,12 @@ impl Target {
         if self.number == 1 {
             self.session = self.link.pipeline(&[command!["SESSION"]])?.remove(0);
         }
-        let start = Instant::now();
+        let retry = self.link.retry();
         loop {
             let mut once = command!["ONCE", self.session, self.number.to_string()];
             once.extend_from_slice(command);
             let reply = self.link.ask(once)?;
-            if !self.link.pauses_for_disks(&reply, start) {
+            if !pauses_for_disks(&reply, &retry) {
                 return Ok(reply);
             }
             self.number += 1;

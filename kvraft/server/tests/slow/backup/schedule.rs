@@ -34,7 +34,7 @@ fn a_series_keeps_the_latest_backups_and_all_other_files() {
     let mut before = names_in(&folder);
     before.retain(|name| *name != unfinished);
     fails(&format!("backup {folder} {}", machine.address(1)), "add --keep N");
-    fails(&format!("backup {folder} --keep 1 {}", machine.address(2)), "is not finished");
+    fails(&format!("backup {folder} --keep 1 --wait 1s {}", machine.address(2)), "is not finished");
     assert_eq!(names_in(&folder), before);
 
     succeeds(&format!("backup {folder} --keep 3 --verify {}", machine.address(1)), "deleted");

@@ -99,7 +99,9 @@ impl Share {
     /// Returns a source with these keys, which works until its server is dropped.
     pub fn open(&self) -> Result<(Running<Store>, Source), String> {
         let (server, address) = self.serve()?;
-        let link = Link::new(Direction::Export, vec![address], MAX_START);
+        let mut link = Link::new(Direction::Export, vec![address], MAX_START);
+        // The start of this server is no reason to wait that concerns the user.
+        link.warn = None;
         Ok((server, Source::connect(link.find_server()?, Some(FREE_MEMORY))?))
     }
 
