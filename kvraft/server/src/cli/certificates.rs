@@ -27,7 +27,8 @@ pub struct Certificates {
     peers: Vec<String>,
     /// Renew the certificates of a running cluster: ask one of these servers for the numbers and
     /// hosts of the present members
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
+    #[arg(long, visible_alias = "store", value_name = "HOST:PORT,…", value_delimiter = ',')]
+    #[arg(value_parser = crate::client::parse_addresses)]
     cluster: Vec<String>,
     /// Further names by which clients reach any server, such as that of a load balancer. A name can
     /// begin with '*.'

@@ -124,7 +124,8 @@ fn main() -> ExitCode {
 /// Returns the arguments, and those that are in a file or in environment variables.
 fn arguments() -> Result<Vec<OsString>, String> {
     let arguments: Vec<_> = std::env::args_os().collect();
-    let names_cluster = arguments.iter().any(|it| it.to_string_lossy().starts_with("--cluster"));
+    let has = |option| arguments.iter().any(|it| it.to_string_lossy().starts_with(option));
+    let names_cluster = has("--cluster") || has("--store");
     match arguments.get(1).and_then(|command| command.to_str()) {
         Some("serve") => with_config_file(arguments),
         Some("start") => serve::Start::with_config_file(arguments),
@@ -190,6 +191,27 @@ mod tests {
     #[test]
     fn the_release_is_the_version_of_this_package() {
         assert_eq!(labgob::internal::RELEASE, env!("CARGO_PKG_VERSION"));
+    }
+
+    #[test]
+    fn all_commands_take_addresses_in_the_same_ways() {
+        let commands = "status;backup file;add host:4 data;remove 1;shrink host:1;lead 1;\
+            join host:4;leave 1;move 1 --to 1;balance;import host;export host;\
+            restore file --database 1;certificates --out folder";
+        for command in commands.split(';') {
+            let parse = |options: &[&str]| {
+                let words = ["kvraft"].into_iter().chain(command.split(' '));
+                Arguments::try_parse_from(words.chain(options.iter().copied())).map(drop)
+            };
+            for option in ["--cluster", "--store"] {
+                parse(&[option, "a:1, b:2 [::1]:3,", option, "c:4"]).unwrap();
+                for wrong in ["host", "7001", "redis://host:1"] {
+                    let error = parse(&[option, wrong]).unwrap_err().to_string();
+                    assert!(error.contains("invalid value"), "{command}: {error}");
+                }
+            }
+        }
+        assert!(Arguments::try_parse_from(["kvraft", "restore", "file", "--database=1"]).is_err());
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub struct Restore {
     /// If the backup has several groups, the first group gets the first directories, and each gets
     /// as many.
     #[arg(value_name = "DIR", required_unless_present = "database")]
-    #[arg(conflicts_with_all = ["database", "into", "cluster", "replace", "wait"])]
+    #[arg(conflicts_with_all = ["database", "into", "cluster", "replace", "wait_time"])]
     folders: Vec<PathBuf>,
     /// Restore only this group of the backup, into all directories
     #[arg(long, value_name = "N", conflicts_with = "database")]

@@ -13,17 +13,16 @@ use super::link::Link;
 use super::seen::Seen;
 use super::target::Target;
 use super::wire::command;
-use crate::client::Servers;
+use crate::client::{Addresses, Timeout};
 use crate::groups::parse_database;
 use kvraft_server::access::Access;
-use kvraft_server::serve::words;
 use share::Share;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
 
 #[derive(clap::Args)]
 #[command(next_help_heading = "One database, into a running store")]
+#[command(mut_arg("cluster", |it| it.default_value(None)))]
 pub struct OneDatabase {
     /// Copy this database of the backup into the store of --cluster. Stop its clients first
     #[arg(long, value_name = "N", value_parser = parse_database, requires = "cluster")]
@@ -31,16 +30,13 @@ pub struct OneDatabase {
     /// Give it this number in the store
     #[arg(long, value_name = "N", value_parser = parse_database)]
     into: Option<u8>,
-    /// Addresses of the store's servers. Name several, in case one fails
-    #[arg(long, alias = "store", value_name = "HOST:PORT,…", value_delimiter = ',')]
-    cluster: Vec<String>,
+    #[command(flatten)]
+    servers: Addresses,
     /// If the store's database has keys, DELETE them all first
     #[arg(long)]
     replace: bool,
-    /// Give up if the store doesn't answer for this time
-    #[arg(long, value_name = "TIME", default_value = "30s")]
-    #[arg(value_parser = labrpc::parse_time_option)]
-    wait: Duration,
+    #[command(flatten)]
+    timeout: Timeout,
     #[command(flatten)]
     access: Access,
 }
@@ -63,15 +59,8 @@ impl OneDatabase {
     }
 
     fn connect(&self, into: u8) -> Result<Target, String> {
-        let (servers, password) = (words(&self.cluster), self.access.password()?);
-        if servers.is_empty() {
-            return Err("--cluster names no server".into());
-        }
-        Servers::new(servers.clone(), self.access.clone()).check_one_store()?;
-        let certificates = &self.access.certificates;
-        let address = |server| Address::of_cluster(server, certificates.clone(), password.clone());
-        let link =
-            Link::new(Direction::Import, servers.into_iter().map(address).collect(), self.wait);
+        let servers = Address::all_of_cluster(&self.servers, &self.access)?;
+        let link = Link::new(Direction::Import, servers, self.timeout.time);
         // A key that a client writes meanwhile is kept, and reported.
         let mut target = Target::connect(link, false)?;
         match target.select(into.into())? {
