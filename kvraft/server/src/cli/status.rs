@@ -50,6 +50,9 @@ and the worst group decides.";
 /// The time between two questions with `--wait`.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// After this time, the reasons to wait are also shown if there is no terminal.
+const QUIET: Duration = Duration::from_secs(3);
+
 #[derive(clap::Args)]
 pub struct Status {
     #[command(flatten)]
@@ -172,7 +175,7 @@ impl Status {
             if left.is_zero() || is_hopeless || found.is_ok() && missing.is_empty() {
                 return found;
             }
-            if missing != shown && io::stderr().is_terminal() {
+            if missing != shown && (io::stderr().is_terminal() || start.elapsed() >= QUIET) {
                 for (server, why) in &missing {
                     warn(&format!("waits for {server}: {why}"));
                 }
