@@ -141,7 +141,10 @@ impl<T: Transport> Admin<T> {
         let mut done = 0;
         loop {
             let began = self.now();
-            let response = self.submit(&cluster.servers, None, GroupOp::Index).await?;
+            // A frozen server at the head of the list would cost a timeout for each portion.
+            let mut servers = cluster.servers.clone();
+            servers.sort_by_key(|it| !counted.contains(it));
+            let response = self.submit(&servers, None, GroupOp::Index).await?;
             if IndexProgress::of(&response) == IndexProgress::Complete {
                 return Ok(done);
             }
