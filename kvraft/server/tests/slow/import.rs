@@ -21,7 +21,7 @@ const REDIS: u16 = 5;
 /// The options of a server whose limits a test can reach quickly.
 const LOW_LIMITS: [&str; 4] = ["--max-value", "8MiB", "--max-command", "16MiB"];
 
-fn start_redis(more: &[&str]) -> Result<(Machine, KillOnDrop, Client), String> {
+pub fn start_redis(more: &[&str]) -> Result<(Machine, KillOnDrop, Client), String> {
     start_redis_from("redis-server", more)
 }
 

@@ -51,6 +51,8 @@ mod sentinel;
 mod sizes;
 mod slow_disks;
 mod slow_service;
+#[cfg(feature = "types")]
+mod stalls;
 mod start;
 mod status;
 mod store_admin;
