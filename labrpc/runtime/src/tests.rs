@@ -414,7 +414,7 @@ fn the_system_notices_when_the_other_side_has_crashed() {
     let mut listeners = crate::listener::Listeners::new(mio::Token(0), "client");
     listeners.open(&poll, address).unwrap();
     let _client = TcpStream::connect(address).unwrap();
-    let socket = listeners.accept(Instant::ZERO).unwrap();
+    let (socket, _) = listeners.accept(Instant::ZERO).unwrap();
     assert!(rustix::net::sockopt::socket_keepalive(&socket).unwrap());
 }
 
