@@ -315,6 +315,8 @@ fn command_lines_in_scripts() {
         include_str!("../../../../tests/released/commands/kvraft-0.6.0.txt"),
         #[cfg(feature = "types")]
         include_str!("../../../../tests/released/commands/kvraft-0.7.0.txt"),
+        #[cfg(feature = "types")]
+        include_str!("../../../../tests/released/commands/kvraft-0.8.0.txt"),
     ] {
         commands::check(env!("CARGO_BIN_EXE_kvraft"), env!("CARGO_TARGET_TMPDIR"), commands);
     }
