@@ -23,6 +23,22 @@ fn an_index_falls_after_a_restore_but_grows_in_a_pair_with_the_token() {
 }
 
 #[test]
+fn a_restore_can_be_repeated_until_a_server_has_used_its_folder() {
+    let (old, new) = (Cluster::new(1), Cluster::new(1));
+    let server = old.start(1);
+    for file in [8, 9] {
+        get(server.call(Op::Count));
+        get(server.backup(old.path(file)));
+    }
+    let restore = |file| replicated::restore(old.path(file), new.path(1), Flags::default());
+    restore(8).unwrap();
+    restore(8).unwrap();
+    assert!(restore(9).unwrap_err().to_string().contains("another backup"));
+    assert_eq!(get(new.start(1).wait_until(|it| Some(it.count))), 1);
+    assert!(restore(8).is_err());
+}
+
+#[test]
 fn the_order_of_a_byte_string_counts_for_a_request_id_but_not_that_of_a_list() {
     let cluster = Cluster::new(1);
     let server = cluster.start(1);

@@ -133,7 +133,9 @@ fn a_lost_folder_is_replaced_over_tls() {
     let empty = cluster.builder(3).certificates(cluster.path(0)).start(Flags::default());
     let why = empty.and_then(|it| get(it.wait_for_status(|it| it.ended.clone()))).unwrap_err();
     assert!(why.to_string().contains("the folder of this server is empty"), "{why}");
-    replicated::rejoin(cluster.path(3)).unwrap();
+    for _ in 0..2 {
+        replicated::rejoin(cluster.path(3)).unwrap();
+    }
     let third = start(3);
     assert_eq!(get(third.wait_until(|it| Some(it.count))), 1);
 }
