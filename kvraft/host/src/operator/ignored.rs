@@ -10,26 +10,26 @@ use std::path::{Path, PathBuf};
 /// store would begin empty beside them. Returns a warning if it has data of its own.
 pub fn check_ignored(data: &Path, used: &[PathBuf]) -> Result<Option<String>, String> {
     let inside = entries(data);
-    let deeper = inside.iter().flat_map(|it| entries(it));
-    let mut all = [data.into()].into_iter().chain(inside.clone()).chain(deeper);
-    let ignored = all.find(|it| !used.contains(it) && has_data(it));
+    let deeper: Vec<_> = inside.iter().flat_map(|it| entries(it)).collect();
+    let all = [&[data.into()], &inside[..], &deeper].concat();
+    let ignored = all.iter().find(|it| !used.contains(it) && has_data(it));
     if used.iter().any(|it| has_data(it)) {
         return Ok(ignored.map(|it| format!("the data in {} isn't used", it.display())));
     }
-    let (found, advice) = if let Some(found) = &ignored {
-        let parent = found.parent().filter(|_| found.ends_with("1"));
-        let local = parent.map(|it| format!("'kvraft --data {}', or ", it.display()));
-        let serve = format!("'kvraft serve --data {}' for that one server", found.display());
-        (found, local.unwrap_or_default() + &serve + ", with --id and --peers at its first start")
-    } else if let Some(found) = inside.iter().find(|it| is_backup(it)) {
-        (found, format!("'kvraft restore {} DIR…', with new directories", found.display()))
-    } else {
-        return Ok(None);
+    let backup = || inside.iter().find(|it| is_backup(it));
+    let Some(found) = ignored.or_else(backup) else { return Ok(None) };
+    let path = found.display();
+    let serve = format!(
+        "'kvraft serve --data {path}' for that one server, with --id and --peers at its first start"
+    );
+    let advice = match found.parent() {
+        _ if found.is_file() => format!("'kvraft restore {path} DIR…', with new directories"),
+        Some(up) if found.ends_with("1") => format!("'kvraft --data {}', or {serve}", up.display()),
+        _ => serve,
     };
     Err(format!(
-        "the store would begin empty, and ignore the data in {}. To use that, run {advice}. For an \
-         empty store, choose another --data",
-        found.display()
+        "the store would begin empty, and ignore the data in {path}. To use that, run {advice}. \
+         For an empty store, choose another --data"
     ))
 }
 
@@ -47,8 +47,8 @@ fn is_backup(file: &Path) -> bool {
 /// Lists a directory in order, without what file systems keep there, such as `.snapshot`.
 fn entries(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut all: Vec<_> = entries.map(|it| it.file_name()).collect();
-    all.retain(|it| !it.to_string_lossy().starts_with('.') && it != "lost+found");
-    all.sort();
-    all.iter().map(|name| folder.join(name)).collect()
+    let mut names: Vec<_> = entries.map(|it| it.file_name()).collect();
+    names.retain(|it| !it.to_string_lossy().starts_with('.') && it != "lost+found");
+    names.sort();
+    names.iter().map(|name| folder.join(name)).collect()
 }

@@ -26,16 +26,16 @@ pub(super) fn expand(path: PathBuf) -> Result<PathBuf, String> {
         return Ok(path);
     }
     let rest = ["~", "$HOME", "${HOME}"].iter().find_map(|it| path.strip_prefix(it).ok());
+    let full = rest.zip(std::env::home_dir()).map_or(path.clone(), |(rest, home)| home.join(rest));
     // A directory that exists may have any name.
-    let existing = path.ancestors().find(|it| it.exists());
-    let new = existing.and_then(|it| path.strip_prefix(it).ok());
-    let text = rest.or(new).unwrap_or(&path).to_string_lossy();
-    let is_variable =
-        |it: &str| it.starts_with(|it: char| it.is_alphabetic() || "{(_".contains(it));
-    let has_variable = text.split('$').skip(1).any(is_variable);
-    match (rest, std::env::home_dir()) {
-        (Some(rest), Some(home)) if !has_variable => Ok(home.join(rest)),
-        (None, _) if !has_variable && !path.to_string_lossy().starts_with('~') => Ok(path),
-        _ => Err(format!("can't expand {}: write the full path", path.display())),
+    let mut new_names = full.ancestors().take_while(|it| !it.exists()).filter_map(Path::file_name);
+    if full.to_string_lossy().starts_with('~') || new_names.any(has_variable) {
+        return Err(format!("can't expand {}: write the full path", path.display()));
     }
+    Ok(full)
+}
+
+fn has_variable(name: &std::ffi::OsStr) -> bool {
+    let begins_name = |it: char| it.is_alphabetic() || "{(_".contains(it);
+    name.to_string_lossy().split('$').skip(1).any(|it| it.starts_with(begins_name))
 }
