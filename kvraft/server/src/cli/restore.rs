@@ -9,6 +9,7 @@ use kvraft_server::serve::prepare_to_rejoin;
 use kvraft_server::{groups_in_backup, restore_group};
 use kvraft_store::Store;
 use runtime::{fill_new_folder, internal::FolderState};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -55,11 +56,12 @@ pub fn restore(Restore { file, folders, group, one }: &Restore) -> Result<ExitCo
 }
 
 fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<(), String> {
-    if let Some(twice) = (1..folders.len()).find(|at| folders[..*at].contains(&folders[*at])) {
-        return Err(format!(
-            "{} is named twice: each server needs its own",
-            folders[twice].display()
-        ));
+    let mut seen = BTreeSet::new();
+    for folder in folders {
+        let full = folder.canonicalize().or_else(|_| std::path::absolute(folder));
+        if full.is_ok_and(|it| !seen.insert(it)) {
+            return Err(format!("{} is named twice: each server needs its own", folder.display()));
+        }
     }
     let mut all = groups_in_backup(file)?;
     all.sort_unstable();

@@ -67,37 +67,40 @@ pub fn list_to_start(arguments: &Local) -> Result<Option<Vec<(usize, String)>>, 
 
 /// Fails if the servers in `places` would ignore or split up the data of a cluster.
 pub fn check_data(arguments: &Local, places: &[(usize, String)]) -> Result<(), String> {
-    let Local { data, groups, servers, .. } = arguments;
-    let (groups, servers) = (usize::from(*groups), usize::from(*servers));
+    let (data, servers) = (&arguments.data, usize::from(arguments.servers));
     let (all, folder) = (numbered(data), |number: usize| data.join(number.to_string()));
     // The directories of removed servers stay.
-    let changed = all.iter().filter(|it| it.1.standing.has_list).map(|it| it.0);
+    let changed: Vec<_> = all.iter().filter(|it| it.1.standing.has_list).map(|it| it.0).collect();
     let used: Vec<_> = places.iter().map(|it| it.0).chain(changed.clone()).map(folder).collect();
     if let Some(warning) = check_ignored(data, &used)? {
         warn(&format!("kvraft: {warning}"));
     }
-    // Each group has a backup of its own.
+    // Takes the size of a group, and the number of all servers.
+    let refuse = |size: usize, count: usize| {
+        Identity::check(&folder(count + 1)).map_err(|error| error.to_string())?;
+        let (data, groups) = (data.display(), count.div_ceil(size));
+        Err(format!(
+            "the data in {data} needs other options: run 'kvraft --groups {groups} --servers \
+             {size} --data {data}', or choose another --data"
+        ))
+    };
+    if let Some((_, first)) = all.first() {
+        // The number of groups is free, because a group that has left needn't run.
+        let fits = servers == first.founders.len() || !changed.is_empty();
+        return if fits { Ok(()) } else { refuse(first.founders.len(), all.len()) };
+    }
     let backup_in = |number| fs::read(folder(number).join("restored")).ok();
     let backups: Vec<_> = (1..usize::MAX).map_while(backup_in).collect();
-    let (size, count) = match all.first() {
-        Some((_, first)) => (first.founders.len(), all.len()),
-        None => (backups.iter().filter(|it| **it == backups[0]).count(), backups.len()),
-    };
-    let fits = match all.first() {
-        // A group that has left needn't run.
-        Some(_) => servers == size || changed.count() > 0,
-        None if count == size && groups == 1 => count == 0 || servers <= size,
-        None => count == 0 || servers == size && groups * size >= count,
-    };
-    if fits {
-        return Ok(());
+    let count = backups.len();
+    if places.iter().any(|it| it.0 > count && backup_in(it.0).is_some()) {
+        let gap = folder(count + 1).display().to_string();
+        return Err(format!("a later server has a backup, but {gap} has none. Restore it there"));
     }
-    Identity::check(&folder(count + 1)).map_err(|error| error.to_string())?;
-    let (data, groups) = (data.display(), count.div_ceil(size));
-    Err(format!(
-        "the data in {data} needs other options: run 'kvraft --groups {groups} --servers {size} \
-         --data {data}', or choose another --data"
-    ))
+    // Each group has a backup of its own. A single group can begin with fewer servers.
+    let size = backups.iter().filter(|it| **it == backups[0]).count();
+    let runs_all = servers == size && places.len() >= count;
+    let is_one_group = count == size && arguments.groups == 1 && servers <= size;
+    if count == 0 || runs_all || is_one_group { Ok(()) } else { refuse(size, count) }
 }
 
 /// Returns whether a server could listen at an address, for clients and for other servers.

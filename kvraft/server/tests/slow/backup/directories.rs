@@ -52,6 +52,10 @@ fn a_restore_can_be_repeated_until_a_server_has_used_its_directory() {
     succeeds(&both, "b: restored");
     fails(&format!("restore {tuesday} {first}"), "has another backup");
     fails(&format!("{both} {first}/"), "named twice");
+    fails(&format!("{both} {second}/../a"), "named twice");
+    let mut relative = program();
+    relative.current_dir(&machine.0).args(["restore", &monday, "c", "./c"]);
+    assert!(error_of(&mut relative).contains("named twice"));
 
     let server = start(first.as_ref(), ":", 1, &machine.address(1), &[]);
     expect_soon(machine.port(1), "INCR later", "1");
@@ -98,6 +102,15 @@ fn no_start_ignores_the_data_in_its_directory() {
     fails(&format!("{cluster} --data {local}"), "--groups 1 --servers 2");
     fails(&format!("{cluster} --data {}", machine.0.path().display()), "--groups 1 --servers 1");
     assert_eq!(fs::read_dir(&local).unwrap().count(), 2, "a refusal creates nothing");
+}
+
+#[test]
+fn a_local_cluster_begins_no_empty_servers_before_a_restored_one() {
+    let (machine, [file, _]) = backups();
+    let data = machine.path("data");
+    succeeds(&format!("restore {file} {data}/3"), "");
+    fails(&format!("--port {} --data {data}", machine.port(1)), "data/1 has none");
+    assert_eq!(fs::read_dir(&data).unwrap().count(), 1, "a refusal creates nothing");
 }
 
 #[test]
