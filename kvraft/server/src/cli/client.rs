@@ -95,10 +95,6 @@ impl Servers {
         is_same_cluster(info, &answer.0).then_some(answer)
     }
 
-    pub fn check_one_store(&self) -> Result<(), String> {
-        one_store::check(&operator(&self.access)?, &self.addresses())
-    }
-
     pub fn compare<'a>(
         &self,
         answers: impl Iterator<Item = (&'a String, &'a Info)>,

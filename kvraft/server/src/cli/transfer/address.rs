@@ -3,10 +3,10 @@
 
 use super::tls;
 use super::wire::{Command, command};
-use crate::client::{Addresses, Servers};
+use crate::{admin::operator, client::Addresses};
 use kvraft_host::operator::client::{Client, ClientError};
-use kvraft_server::access::Access;
-use std::path::PathBuf;
+use kvraft_server::{access::Access, admin::one_store};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const FORMS: &str = "write HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE";
@@ -31,11 +31,8 @@ struct ClusterAccess {
 }
 
 impl Address {
-    pub fn of_cluster(
-        server: String,
-        certificates: Option<PathBuf>,
-        password: Option<String>,
-    ) -> Self {
+    pub fn of_cluster(server: &str, certificates: Option<&Path>, password: Option<String>) -> Self {
+        let (server, certificates) = (server.into(), certificates.map(PathBuf::from));
         Self { server, cluster: Some(ClusterAccess { certificates, password }), ..Self::default() }
     }
 
@@ -45,9 +42,9 @@ impl Address {
         if servers.is_empty() {
             return Err("--cluster names no server".into());
         }
-        Servers::new(servers.clone(), access.clone()).check_one_store()?;
-        let address = |it| Self::of_cluster(it, access.certificates.clone(), password.clone());
-        Ok(servers.into_iter().map(address).collect())
+        one_store::check(&operator(access)?, &servers)?;
+        let address = |it| Self::of_cluster(it, access.certificates.as_deref(), password.clone());
+        Ok(servers.iter().map(String::as_str).map(address).collect())
     }
 
     /// Reads the address of Redis. An error lacks its subject.
@@ -103,11 +100,10 @@ impl Address {
             Some(ClusterAccess { certificates, password }) => {
                 let (certificates, password) = (certificates.as_deref(), password.as_deref());
                 // A frozen server accepts connections. So it costs a second, and not the timeout.
-                let mut probe = Client::connect(&self.server, certificates, None)?;
-                if let Err(error @ ClientError::Io(_)) = probe.command(&["PING"]) {
+                let ping = Client::connect(&self.server, certificates, None)?.command(&["PING"]);
+                if let Err(error @ ClientError::Io(_)) = ping {
                     return Err(error);
                 }
-                drop(probe);
                 let mut client =
                     Client::with_timeout(&self.server, certificates, password, timeout)?;
                 // Its error says if a password or TLS is missing.

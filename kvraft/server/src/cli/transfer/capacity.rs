@@ -30,7 +30,7 @@ struct Server {
 impl Server {
     fn ask(address: &str, access: &Access, admin: &mut Admin) -> Option<Self> {
         let password = access.password().ok()?;
-        let server = Address::of_cluster(address.into(), access.certificates.clone(), password);
+        let server = Address::of_cluster(address, access.certificates.as_deref(), password);
         let asks = [command!["INFO"], command!["CONFIG", "GET", "proto-max-bulk-len"]];
         let replies = exchange(&mut server.open(TIMEOUT).ok()?, &asks, MAX_VALUE).ok()?;
         let info = replies[0].info();
@@ -86,9 +86,8 @@ impl Group {
     /// Returns the servers that answer, and count for a commit.
     fn voters(&self) -> impl Iterator<Item = &Server> {
         let is_out = |info| matches!(role(info), "learner" | "rejoins" | "stopped");
-        self.servers
-            .iter()
-            .filter(move |it| !is_out(&it.info) && number(&it.info, "removed") != Some(1))
+        let is_removed = |info| number(info, "removed") == Some(1);
+        self.servers.iter().filter(move |it| !is_out(&it.info) && !is_removed(&it.info))
     }
 
     /// Returns how many voters a commit needs.

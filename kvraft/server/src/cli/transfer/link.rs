@@ -1,7 +1,5 @@
-//! The connection to the cluster, or to a Redis that is written to.
-//!
-//! If a server of the cluster doesn't answer, commands are repeated
-//! at another one. Redis has no `ONCE`, so nothing is repeated there.
+//! The connection to the cluster, or to a Redis that is written to. If a server of the cluster
+//! doesn't answer, commands are repeated at another one. Redis has no `ONCE`, so it gets each once.
 
 use super::address::Address;
 use super::databases::Selected;

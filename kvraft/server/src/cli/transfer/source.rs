@@ -70,17 +70,13 @@ impl Source {
         Self::new(Connection::Cluster(link), address, free_memory)
     }
 
-    fn new(
-        connection: Connection,
-        address: Address,
-        free_memory: Option<u64>,
-    ) -> Result<Self, String> {
+    fn new(connection: Connection, address: Address, free: Option<u64>) -> Result<Self, String> {
         let mut source = Self {
             connection,
             address,
             has_answered: false,
             before: Counters::default(),
-            memory: Memory::new(&Info::new(), Info::new(), free_memory),
+            memory: Memory::new(&Info::new(), Info::new(), free),
             memory_read_at: Instant::now(),
             used: BTreeSet::new(),
             max_value: MAX_VALUE,
@@ -103,7 +99,7 @@ impl Source {
         source.before.info = info;
         // Each further kind of command costs memory. Only the settings tell if a replica evicts.
         if !source.before.is_replica() {
-            let memory = Memory::new(&source.before.info, Info::new(), free_memory);
+            let memory = Memory::new(&source.before.info, Info::new(), free);
             memory.check().map_err(|why| source.failure(why))?;
         }
         source.before.calls = source.ask(command!["INFO", "commandstats"])?.info();
@@ -116,7 +112,7 @@ impl Source {
             }
             settings.insert(name.into(), reply.field(name).text());
         }
-        source.memory = Memory::new(&source.before.info, settings, free_memory);
+        source.memory = Memory::new(&source.before.info, settings, free);
         source.read_memory()?;
         Ok(source)
     }

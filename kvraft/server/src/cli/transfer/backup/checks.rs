@@ -155,18 +155,56 @@ fn rehearse(shares: &[Share], target: &mut Target) -> Result<usize, String> {
 /// Fails if a server answers, but refuses a flush or a value of this length. No server tells its
 /// `--max-command`, its `--max-input` or a user's rights, so this queues both, without `EXEC`.
 fn probe(server: &str, access: &Access, database: u8, length: usize) -> Result<(), String> {
-    let address =
-        Address::of_cluster(server.into(), access.certificates.clone(), access.password()?);
+    let address = Address::of_cluster(server, access.certificates.as_deref(), access.password()?);
     let Ok(mut client) = address.open(TIMEOUT) else { return Ok(()) };
-    let begin = [command!["SELECT", database.to_string()], command!["MULTI"], command!["FLUSHDB"]];
-    let Ok(mut replies) = exchange(&mut client, &begin, MAX_VALUE) else { return Ok(()) };
-    replies.retain(|it| it.code() == Some("NOPERM"));
-    let set = exchange(&mut client, &[command!["SET", "k", vec![0; length]]], MAX_VALUE);
-    replies.extend(set.map_err(|why| format!("{server} takes no value of {length} bytes: {why}"))?);
+    // Without `MULTI`, the writes would run.
+    let begin = [command!["SELECT", database.to_string()], command!["MULTI"]];
+    if !exchange(&mut client, &begin, MAX_VALUE).is_ok_and(|it| it[1].error().is_none()) {
+        return Ok(());
+    }
+    let writes = [command!["FLUSHDB"], command!["SET", "k", vec![0; length]]];
+    let replies = exchange(&mut client, &writes, MAX_VALUE)
+        .map_err(|why| format!("{server} takes no value of {length} bytes: {why}"))?;
     // Other errors pass, or end with the flush.
-    let is_final = |it: &&Reply| {
-        matches!(it.code(), Some("NOPERM" | "ERR")) || it.known_error() == Some(ErrorReply::Crowded)
-    };
-    let error = replies.iter().filter(is_final).find_map(Reply::error);
-    error.map_or(Ok(()), |error| Err(format!("{server} answers: {error}")))
+    let set = &replies[1];
+    let is_too_large = set.code() == Some("ERR") || set.known_error() == Some(ErrorReply::Crowded);
+    let denial = replies.iter().find(|it| it.code() == Some("NOPERM"));
+    match denial.or(is_too_large.then_some(set)).and_then(Reply::error) {
+        Some(error) => Err(format!("{server} answers: {error}")),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_types, reason = "the server is real")]
+mod tests {
+    use super::*;
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+
+    /// Plays a server that refuses `MULTI`. Returns the commands of one connection.
+    fn refuse_multi(listener: &TcpListener) -> Vec<String> {
+        let (socket, mut commands) = (listener.accept().unwrap().0, Vec::new());
+        for line in BufReader::new(&socket).lines().map_while(Result::ok) {
+            let answer = match &*line {
+                "MULTI" => "-LOADING wait\r\n",
+                "PING" | "SELECT" | "FLUSHDB" | "SET" => "+OK\r\n",
+                _ => continue,
+            };
+            let _ = (&socket).write_all(answer.as_bytes());
+            commands.push(line);
+        }
+        commands
+    }
+
+    #[test]
+    fn a_probe_sends_no_write_outside_a_transaction() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let (sender, commands) = std::sync::mpsc::channel();
+        std::thread::spawn(move || sender.send([(); 2].map(|()| refuse_multi(&listener))));
+        assert_eq!(probe(&address, &Access::default(), 3, 1), Ok(()));
+        let [_, commands] = commands.recv_timeout(std::time::Duration::from_secs(60)).unwrap();
+        assert_eq!(commands, ["PING", "SELECT", "MULTI"]);
+    }
 }

@@ -124,7 +124,7 @@ impl Share {
         options.extend(["--data".into(), path("data").into()]);
         options.extend(["--password-file".into(), path("password").into()]);
         let server = Running::start_store(&Serve::parse_from(options)).map_err(failed)?;
-        Ok((server, Address::of_cluster(address, None, Some(password))))
+        Ok((server, Address::of_cluster(&address, None, Some(password))))
     }
 }
 
