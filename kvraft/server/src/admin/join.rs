@@ -1,7 +1,7 @@
 //! Adds a group. The first join also decides for good whether database 0 is split.
 
 use super::client::{Info, has_groups, number};
-use super::links::{Admin, finish};
+use super::links::{Admin, finish, survey};
 use super::losses::Losses;
 use super::operator::Operator;
 use kvraft_groups::Survey;
@@ -51,8 +51,7 @@ pub(super) fn join(
 ) -> Result<(Plan, GroupId), Error> {
     let operator = &admin.transport.operator.clone();
     // Only a leader knows of a replacement that is half done.
-    let joining =
-        finish(admin.survey(new, None)).map_err(|why| Error::new(ErrorKind::Unavailable, why))?;
+    let joining = survey(admin, new)?;
     let servers = [&store.servers[..], &joining.servers].concat();
     check_settled(&servers, operator)?;
     admin.layout = choose_layout(store, &servers, operator, options.whole)?;
@@ -129,11 +128,8 @@ fn has_databases(cluster: &Survey, operator: &Operator) -> Result<bool, Error> {
         let may_pass = matches!(code, Some("-NOMAJORITY" | "-LOADING" | "-UNKNOWN"));
         (error.is_refusal() && !may_pass).then_some(false)
     });
-    answers.into_iter().filter_map(|it| it.1).max().ok_or_else(|| {
-        let why =
-            format!("{} didn't say in time which databases it has", cluster.servers.join(","));
-        Error::new(ErrorKind::Unavailable, why)
-    })
+    let why = format!("{} didn't say in time which databases it has", cluster.servers.join(","));
+    answers.into_iter().filter_map(|it| it.1).max().ok_or(Error::new(ErrorKind::Unavailable, why))
 }
 
 /// Returns what a first join gives up.

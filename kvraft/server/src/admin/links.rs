@@ -2,8 +2,8 @@
 
 use super::client::{Client, Failure, Info, NO_REPLY, number, part};
 use super::operator::{Operator, Progress, Retry};
-use kvraft_groups::admin::{self, NoReply, Overview, Transport};
-use kvraft_groups::{Reply, Request};
+use kvraft_groups::admin::{self, Error, ErrorKind, NoReply, Overview, Transport};
+use kvraft_groups::{Reply, Request, Survey};
 use kvraft_store::DATABASES;
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -21,8 +21,11 @@ pub struct Links {
     pub(super) operator: Operator,
     /// The last server that has refused the password or the certificates, with the cause.
     pub(super) denial: Option<String>,
+    /// Whether a server has taken a link or been silent, so that a repetition may succeed.
+    may_wait: bool,
     open: BTreeMap<String, Client>,
     progress: Progress,
+    retry: Retry,
     began: Instant,
 }
 
@@ -30,10 +33,6 @@ impl Links {
     /// Opens another connection, because a link doesn't take `INFO`.
     fn info(&self, server: &str) -> Option<Info> {
         Some(self.operator.ask(server).ok()?.0)
-    }
-
-    fn retry(&self) -> Retry {
-        self.operator.retry(self.operator.timeout)
     }
 
     fn open(&mut self, server: &str) -> Result<Client, Failure> {
@@ -45,9 +44,10 @@ impl Links {
         });
         match &result {
             Err(Failure::Denied { cause, .. }) => self.denial = Some(format!("{server}: {cause}")),
-            Err(why) if why.text() == NO_REPLY => self.retry().show(&format!("{server}: {why}")),
+            Err(why) if why.text() == NO_REPLY => self.retry.show(&format!("{server}: {why}")),
             _ => {}
         }
+        self.may_wait |= matches!(result, Err(Failure::Silence(_)));
         result
     }
 }
@@ -78,7 +78,8 @@ impl Transport for Links {
             Some(client) if !self.operator.is_late() => client,
             _ => self.open(server)?,
         };
-        let reply = self.retry().watch(server, || client.request(&request))?;
+        self.may_wait = true;
+        let reply = self.retry.watch(server, || client.request(&request))?;
         self.open.insert(server.into(), client);
         Ok(reply)
     }
@@ -107,8 +108,9 @@ impl Transport for Links {
 }
 
 pub fn connect(operator: Operator) -> Result<Admin, String> {
-    let (open, progress) = (BTreeMap::new(), operator.progress());
-    let links = Links { operator, denial: None, open, progress, began: Instant::now() };
+    let (open, progress, began) = (BTreeMap::new(), operator.progress(), Instant::now());
+    let retry = operator.retry(operator.timeout);
+    let links = Links { operator, denial: None, may_wait: false, open, progress, retry, began };
     let seed = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
     Ok(Admin::new(links, seed))
 }
@@ -119,6 +121,14 @@ pub fn finish<T>(work: impl Future<Output = T>) -> T {
         Poll::Ready(result) => result,
         Poll::Pending => unreachable!("links block instead of waiting"),
     }
+}
+
+/// Surveys a cluster. The command line doesn't wait for servers that all refuse it.
+pub(super) fn survey(admin: &mut Admin, servers: &[String]) -> Result<Survey, Error> {
+    admin.transport.may_wait = admin.transport.operator.console.is_none();
+    let result = finish(admin.survey(servers, None));
+    let kind = if admin.transport.may_wait { ErrorKind::Unavailable } else { ErrorKind::Other };
+    result.map_err(|why| Error::new(kind, why))
 }
 
 /// Removes the line with the progress of the last function.

@@ -29,15 +29,13 @@ pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, 
     let mut first_plan = None;
     let operator = admin.transport.operator.clone();
     let mut retry = operator.retry(operator.timeout);
+    // The caller repeats a wait that has a deadline.
+    let if_silent = operator.deadline.map_or(ErrorKind::StillMoving, |_| ErrorKind::Unavailable);
     loop {
         let overview = match overview(admin, &servers) {
             Ok(overview) => overview,
             Err(why) => {
-                // The caller repeats a wait that has a deadline.
-                let has_deadline = operator.deadline.is_some();
-                let kind =
-                    if has_deadline { ErrorKind::Unavailable } else { ErrorKind::StillMoving };
-                retry.wait(&why).map_err(|why| Error::new(kind, why))?;
+                retry.wait(&why).map_err(|why| Error::new(if_silent.clone(), why))?;
                 continue;
             }
         };

@@ -245,10 +245,8 @@ impl StoreAdmin {
         admin.speed = self.speed;
         let mut last_failure = None;
         loop {
-            let error = match self.find_store(&mut admin).and_then(|it| work(&mut admin, &it)) {
-                Err(error) => error,
-                result => return result,
-            };
+            let result = self.find_store(&mut admin).and_then(|it| work(&mut admin, &it));
+            let Err(error) = result else { return result };
             let is_late = admin.transport.operator.is_late();
             match error.kind() {
                 ErrorKind::Unavailable | ErrorKind::GroupDown { .. } => {}
@@ -273,8 +271,8 @@ impl StoreAdmin {
         let Some(plan) = self.known().clone() else {
             one_store::check(&admin.transport.operator, &self.servers).map_err(invalid)?;
             let advice = self.operator.words("", ". Name servers of the store with --cluster");
-            let survey = finish(admin.survey(&self.servers, None));
-            return survey.map_err(|why| unavailable(format!("{why}{advice}")));
+            let survey = links::survey(admin, &self.servers);
+            return survey.map_err(|why| Error::new(why.kind().clone(), format!("{why}{advice}")));
         };
         // The servers of a group that leaves may be stopped soon.
         let mut groups: Vec<_> = plan.living().collect();

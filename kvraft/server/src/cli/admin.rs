@@ -27,9 +27,8 @@ pub fn operator(access: &Access) -> Result<Operator, String> {
         certificates: access.certificates.clone(),
         password: access.password()?,
         allows_plain: true,
-        deadline: None,
-        timeout: Duration::ZERO,
         console: Some(CONSOLE),
+        ..Operator::default()
     })
 }
 

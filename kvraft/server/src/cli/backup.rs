@@ -140,8 +140,7 @@ struct Saved {
 fn save(backup: &Backup, path: &Path) -> Result<Saved, String> {
     let write = |file: &mut File, unfinished: &Path| {
         let saved = if backup.folder.is_empty() {
-            let timeout = backup.timeout.time;
-            repeat(file, timeout, |file| save_store(file, &backup.servers, timeout))?
+            repeat(file, backup.timeout.time, |file| save_store(file, backup))?
         } else {
             let mut progress = Progress::default();
             progress.show("reads the folders, and applies the latest log");
@@ -211,16 +210,19 @@ fn answering(answers: &[(String, Answer)]) -> Vec<SavedServer> {
     answers.iter().filter_map(|it| Some((it.0.clone(), it.1.as_ref().ok()?.0.clone()))).collect()
 }
 
-fn save_store(file: &mut File, servers: &Servers, timeout: Duration) -> Result<Saved, Stop> {
+fn save_store(file: &mut File, backup @ Backup { servers, .. }: &Backup) -> Result<Saved, Stop> {
     let answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
     let saved = answering(&answers);
     let age = saved.iter().filter_map(|it| number(&it.1, "backup_age_seconds")).min();
     let previous = age.and_then(series::seconds_ago);
     servers.compare(saved.iter().map(|it| (&it.0, &it.1))).map_err(io::Error::other)?;
+    if let Some((server, _)) = saved.iter().find(|it| !it.1.contains_key("leader_id")) {
+        return Err(Stop::Fail(format!("{server} isn't a kvraft server")));
+    }
     let known: Vec<_> =
         saved.iter().filter(|it| has_groups(&it.1)).map(|it| it.0.clone()).collect();
     if !known.is_empty() {
-        return Ok(Saved { previous, ..save_groups(file, &known, &servers.access, timeout)? });
+        return Ok(Saved { previous, ..save_groups(file, &known, backup)? });
     }
     let info = save_cluster(file, servers, answers, None)?;
     Ok(Saved { servers: saved, groups: vec![info], previous, report: None })
@@ -228,12 +230,8 @@ fn save_store(file: &mut File, servers: &Servers, timeout: Duration) -> Result<S
 
 /// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of
 /// two groups, or in none.
-fn save_groups(
-    file: &mut File,
-    known: &[String],
-    access: &Access,
-    timeout: Duration,
-) -> Result<Saved, Stop> {
+fn save_groups(file: &mut File, known: &[String], backup: &Backup) -> Result<Saved, Stop> {
+    let (access, timeout) = (&backup.servers.access, backup.timeout.time);
     let operator = Operator { timeout, ..admin::operator(access).map_err(Stop::Fail)? };
     let mut admin = links::connect(operator).map_err(Stop::Fail)?;
     let overview = admin::overview(&mut admin, known).map_err(Stop::Wait)?;
@@ -429,9 +427,8 @@ fn wait_for_state(client: &mut Client, commit: u64) -> Result<Info, Stop> {
         } else if applied < Some(commit) {
             return Err(Stop::Wait("it lags behind the leader".into()));
         } else {
-            retry
-                .wait("the server's snapshot makes no progress: see its log")
-                .map_err(Stop::Fail)?;
+            let why = "the server's snapshot makes no progress: see its log";
+            retry.wait(why).map_err(Stop::Fail)?;
         }
         #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
         std::thread::sleep(WAIT);

@@ -134,7 +134,7 @@ fn warn_of_silence(admin: &StoreAdmin) -> bool {
     if let Some(number) = silent {
         warn(&format!(
             "kvraft: group {number} doesn't answer. Its own slots, and all for groups that have \
-             none yet, move when it is back, or given up"
+             none yet, move when it is back, or given up. Its room isn't checked"
         ));
     }
     silent.is_some()

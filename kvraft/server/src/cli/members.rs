@@ -7,6 +7,7 @@ use crate::local::folders::{DEFAULT_DATA, NewServer, next_place};
 use crate::output::print_line;
 use crate::status::Roster;
 use kvraft_host::Member;
+use kvraft_host::operator::client::ClientError;
 use kvraft_host::operator::{AdminError, Delay, MembershipClient, Unusable};
 use kvraft_rsm::internal::is_same_address;
 use kvraft_server::access::Access;
@@ -75,16 +76,16 @@ impl Cluster {
     /// Repeats a call until one of the named servers answers. The call then waits for a leader.
     fn call<T>(&self, call: impl Fn() -> Result<T, AdminError>) -> Result<T, String> {
         let retry = retry(self.timeout.time);
+        let is_removed = |it: &_| matches!(it, Unusable::Client(ClientError::Removed));
+        let may_pass = |error: &AdminError| {
+            error.unusable_servers().any(|it| !is_removed(it))
+                && !error.unusable_servers().any(Unusable::is_refusal)
+        };
         loop {
-            let error = match call() {
-                Ok(value) => return Ok(value),
-                Err(error) => error,
-            };
-            let is_silence = error.unusable_servers().any(|it| !it.is_refusal());
-            if !is_silence || error.unusable_servers().any(Unusable::is_refusal) {
-                return Err(advice::admin(&error));
+            match call() {
+                Err(error) if may_pass(&error) => retry.wait(&advice::admin(&error))?,
+                result => return result.map_err(|error| advice::admin(&error)),
             }
-            retry.wait(&advice::admin(&error))?;
         }
     }
 

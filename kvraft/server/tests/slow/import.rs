@@ -79,6 +79,32 @@ fn compare(redis: &mut Client, port: u16, reads: &str) {
 }
 
 #[test]
+fn the_temporary_key_of_a_killed_import_is_no_extra_key() {
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    fill(&mut redis, "RPUSH l 1 2");
+    expect_soon(machine.port(1), "RPUSH kvraft-import:1f 1", "1");
+    let mut import = import(&machine.address(REDIS), &machine.address(1));
+    expect(import.spawn(), 0, &["keys copied: 1\n", "kvraft-import:1f is a temporary key"]);
+}
+
+#[test]
+fn no_command_waits_for_a_redis_in_place_of_a_cluster() {
+    let (machine, _redis, _) = or_skip!(start_redis(&[]));
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    expect_soon(machine.port(1), "SET a 1", "OK");
+    let (redis, store) = (machine.address(REDIS), machine.address(1));
+    for (command, why) in [
+        (format!("backup {} {redis}", machine.path("file")), "isn't a kvraft server"),
+        (format!("balance --cluster {redis}"), "knows no groups"),
+        (format!("join {redis} --cluster {store}"), "knows no groups"),
+    ] {
+        let (is_success, output) = run(&format!("{command} --timeout 3s"));
+        assert!(!is_success && output.contains(why) && !output.contains("gave up"), "{output}");
+    }
+}
+
+#[test]
 fn all_types_arrive_and_a_second_import_doubles_nothing() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));

@@ -1,6 +1,8 @@
 //! Real servers come and go.
 
-use crate::machine::{KillOnDrop, Machine, fails, program, start_from, stop, succeeds, wait_for};
+use crate::machine::{
+    KillOnDrop, Machine, fails, program, run, start_from, stop, succeeds, wait_for,
+};
 use crate::program::replay;
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -101,6 +103,20 @@ fn a_new_server_learns_of_its_removal_when_all_founders_are_gone() {
     succeeds(&format!("remove 3 {}", cluster(&machine)), "");
     let _third = KillOnDrop(serve(&machine, 3, &["--log-limit=8MiB"]));
     assert!(wait_for(60, || machine.log(3).contains("has been removed")), "{}", machine.log(3));
+}
+
+#[test]
+fn no_command_waits_for_a_removed_server() {
+    let machine = Machine::new();
+    let _servers = machine.start_three(&[]);
+    succeeds(&format!("status --wait 2m {}", machine.peers()), "");
+    succeeds(&format!("remove 3 --cluster {}", machine.peers()), "");
+    let removed = machine.address(3);
+    assert!(wait_for(60, || run(&format!("status {removed}")).1.contains("has been removed")));
+    for command in ["lead 1", "balance"] {
+        let (_, output) = run(&format!("{command} --cluster {removed} --timeout 3s"));
+        assert!(output.contains("has been removed") && !output.contains("gave up"), "{output}");
+    }
 }
 
 #[test]

@@ -21,11 +21,10 @@ pub enum Stop {
 }
 
 impl Stop {
-    pub fn at(self, server: &str) -> Self {
-        match self {
-            Self::Wait(why) => Self::Wait(format!("{server}: {why}")),
-            Self::Fail(why) => Self::Fail(format!("{server}: {why}")),
-        }
+    pub fn at(mut self, server: &str) -> Self {
+        let (Self::Wait(why) | Self::Fail(why)) = &mut self;
+        *why = format!("{server}: {why}");
+        self
     }
 }
 

@@ -4,7 +4,7 @@ use super::key::Ttl;
 use super::source::Source;
 use super::target::Target;
 use super::wire::{Reply, command};
-use crate::output::Progress;
+use crate::output::{Progress, warn};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
@@ -93,7 +93,12 @@ impl Seen {
             }
             let page = target.link.accepted(page)?;
             for name in self.others(source, page.at(1).items())? {
-                target.report.name(name.bytes(), &heading);
+                let text = name.bytes().escape_ascii().to_string();
+                if text.starts_with("kvraft-import:") || text.starts_with("kvraft-export:") {
+                    warn(&format!("{text} is a temporary key. Delete it if its run has ended"));
+                } else {
+                    target.report.name(name.bytes(), &heading);
+                }
             }
             if page.at(0).number().unwrap_or(0) == 0 {
                 return Ok(());
