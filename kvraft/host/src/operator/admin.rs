@@ -284,7 +284,7 @@ impl MembershipClient {
             }
             match self.connect(server) {
                 Ok((client, description)) if description.id == cluster.id => {
-                    if let Some(id) = self.poll(server, client, &command, &mut waiting)? {
+                    if let Some(id) = Self::poll(server, client, &command, &mut waiting)? {
                         return Ok(id);
                     }
                 }
@@ -306,7 +306,6 @@ impl MembershipClient {
     /// Repeats a request at one server, for about a second. Returns `None` if the request isn't
     /// done by then. `waiting` gets the last reason that the leader has named.
     fn poll(
-        &self,
         server: &str,
         mut client: Client,
         command: &[&str],

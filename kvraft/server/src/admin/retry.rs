@@ -1,7 +1,7 @@
 //! What every operator's command does if a server is busy, frozen or in an election: it says why it
 //! waits, repeats the step at any server that answers, and gives up after its timeout.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::thread;
@@ -57,9 +57,9 @@ impl Retry {
         let line = format!("kvraft: waits up to {:?}: {why}", self.timeout);
         let mut shown = SHOWN.lock().unwrap_or_else(PoisonError::into_inner);
         shown.retain(|_, at| at.elapsed() < REMINDER);
-        if !shown.contains_key(&line) {
-            warn(&line);
-            shown.insert(line, Instant::now());
+        if let Entry::Vacant(new) = shown.entry(line) {
+            warn(new.key());
+            new.insert(Instant::now());
         }
     }
 

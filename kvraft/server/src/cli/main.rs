@@ -18,7 +18,7 @@ mod restore;
 mod spool;
 #[expect(clippy::disallowed_types, reason = "this command waits for real servers")]
 mod status;
-#[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "its servers are real")]
+#[expect(clippy::disallowed_types, reason = "its servers are real")]
 mod transfer;
 
 use clap::{Parser, Subcommand};

@@ -1,6 +1,6 @@
 //! The operator's commands, while servers are frozen or elect a leader.
 
-#![expect(clippy::disallowed_types, reason = "the servers are real")]
+#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
 
 use crate::import::start_redis;
 use crate::machine::{KillOnDrop, Machine, connect, fails, program, start_new, succeeds, wait_for};
@@ -166,8 +166,12 @@ fn a_command_gives_up_at_its_timeout() {
 }
 
 /// Returns the address of a relay to a port. It closes the connection that sends a word for the
-/// second time. Also returns how often the word was sent.
-fn relay_that_fails_once(port: u16, word: &'static str) -> (String, Arc<AtomicUsize>) {
+/// second time, after it has called `on_failure`. Also returns how often the word was sent.
+fn relay_that_fails_once(
+    port: u16,
+    word: &'static str,
+    on_failure: impl Fn() + Clone + Send + 'static,
+) -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (address, count) = (listener.local_addr().unwrap().to_string(), Arc::default());
     let shared: Arc<AtomicUsize> = Arc::clone(&count);
@@ -176,11 +180,15 @@ fn relay_that_fails_once(port: u16, word: &'static str) -> (String, Arc<AtomicUs
             let (mut server, count) = (connect(port), shared.clone());
             let (mut from, mut to) = (server.try_clone().unwrap(), client.try_clone().unwrap());
             thread::spawn(move || io::copy(&mut from, &mut to));
+            let on_failure = on_failure.clone();
             thread::spawn(move || {
                 let mut bytes = [0; 4096];
                 while let Ok(length @ 1..) = client.read(&mut bytes) {
                     let has_word = String::from_utf8_lossy(&bytes[..length]).contains(word);
                     let fails = has_word && count.fetch_add(1, Ordering::Relaxed) == 1;
+                    if fails {
+                        on_failure();
+                    }
                     if fails || server.write_all(&bytes[..length]).is_err() {
                         break;
                     }
@@ -201,14 +209,34 @@ fn a_backup_and_an_export_go_on_if_their_server_fails_in_the_middle() {
     let leader = find_leader(&machine, 1, 0);
     let follower = leader % 3 + 1;
 
-    let (relay, parts) = relay_that_fails_once(machine.port(follower), "SNAPSHOTPART");
+    let (relay, parts) = relay_that_fails_once(machine.port(follower), "SNAPSHOTPART", || ());
     succeeds(&format!("backup {} {relay}", machine.path("file")), "waits up to 30s");
     assert!(parts.load(Ordering::Relaxed) > 2);
     succeeds(&format!("verify {}", machine.path("file")), "3000 keys");
 
     let (other, _redis, mut redis) = or_skip!(start_redis(&[]));
-    let (relay, _) = relay_that_fails_once(machine.port(follower), "SCAN");
+    let (relay, _) = relay_that_fails_once(machine.port(follower), "SCAN", || ());
     let cluster = format!("--cluster {relay},{}", machine.address(leader));
     succeeds(&format!("export {} {cluster}", other.address(5)), "waits up to 30s");
     redis.expect(&[("DBSIZE", "3000")]);
+}
+
+#[test]
+fn a_restore_waits_for_a_server_that_freezes_during_its_checks() {
+    let (machine, port, server) = start_new(&[]);
+    let server = Arc::new(KillOnDrop(server));
+    deadline::until(|| machine.client(1).ask("SET a 1") == "OK");
+    let (file, output) = (machine.path("file"), machine.path("output"));
+    succeeds(&format!("backup {file} {}", machine.address(1)), "");
+
+    let to_freeze = Arc::downgrade(&server);
+    let freeze = move || signal("-STOP", &[&to_freeze.upgrade().unwrap()]);
+    let (relay, _) = relay_that_fails_once(port, "proto-max-bulk-len", freeze);
+    let mut command = program();
+    command.args(["restore", &file, "--database=0", "--replace", "--cluster", &relay]);
+    let mut restore = KillOnDrop(command.stderr(File::create(&output).unwrap()).spawn().unwrap());
+    let output = || fs::read_to_string(&output).unwrap();
+    assert!(wait_for(60, || output().contains("no majority of the cluster")), "{}", output());
+    signal("-CONT", &[&server]);
+    assert!(deadline::wait(&mut restore.0).success(), "{}", output());
 }

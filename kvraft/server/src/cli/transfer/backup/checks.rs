@@ -6,7 +6,7 @@ use crate::client::has_groups;
 use crate::output::warn;
 use crate::transfer::Direction;
 use crate::transfer::address::Address;
-use crate::transfer::capacity::{Capacity, TIMEOUT};
+use crate::transfer::capacity::{Capacity, Group, TIMEOUT};
 use crate::transfer::copy::Copier;
 use crate::transfer::report::TransferReport;
 use crate::transfer::tally::Tally;
@@ -14,6 +14,7 @@ use crate::transfer::target::{BATCH_BYTES, Target};
 use crate::transfer::wire::{Reply, command, exchange};
 use kvraft_resp::ErrorReply;
 use kvraft_server::access::Access;
+use kvraft_server::admin::{links, operator::Operator};
 use kvraft_store::slots::{SLOTS, slot_of, slot_of_database};
 use kvraft_store::{MAX_VALUE, OVERHEAD};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,20 +34,10 @@ pub fn check(
                 .into(),
         );
     }
-    if has_groups(&target.info) {
-        admin::wait_for_rest(&mut admin::connect(access)?, &target.link.addresses())?;
-    }
-    let capacity = Capacity::ask(target, access)?;
+    let capacity = wait_for_capacity(shares, target, database, deletes, access)?;
     let (mut deleted, mut servers) = (0, BTreeSet::from_iter(target.link.addresses()));
     for (number, added) in bytes_by_group(shares, &capacity, database, target.is_split) {
-        let group = capacity.groups.get(&number).filter(|it| it.answers());
-        let group = group.ok_or("some servers don't tell their limits: see 'kvraft status'")?;
-        if deletes && !group.has_majority() {
-            return Err(format!(
-                "no majority of {} answers: see 'kvraft status', or name more in --cluster",
-                group.name
-            ));
-        }
+        let group = &capacity.groups[&number];
         servers.extend(group.voter_addresses());
         let present = match group.size_of(database.into()) {
             Some(bytes) => bytes,
@@ -80,6 +71,36 @@ pub fn check(
         added += if step > 0 { target.temp_key.len() as u64 } else { 0 };
     }
     capacity.fit_database(target, database.into(), added, deleted)
+}
+
+/// Waits until no slot moves, and each group that gets keys has told its limits. If the restore
+/// `deletes`, that takes a majority of the group's voters.
+fn wait_for_capacity(
+    shares: &[Share],
+    target: &Target,
+    database: u8,
+    deletes: bool,
+    access: &Access,
+) -> Result<Capacity, String> {
+    let retry = target.link.retry();
+    loop {
+        if has_groups(&target.info) {
+            let operator = Operator { timeout: target.link.wait, ..admin::operator(access)? };
+            admin::wait_for_rest(&mut links::connect(operator)?, &target.link.addresses())?;
+        }
+        let capacity = Capacity::ask(target, access)?;
+        let is_enough =
+            |group: &Group| if deletes { group.has_majority() } else { group.answers() };
+        let mut numbers = bytes_by_group(shares, &capacity, database, target.is_split).into_keys();
+        let Some(silent) = numbers.find(|it| !capacity.groups.get(it).is_some_and(is_enough))
+        else {
+            return Ok(capacity);
+        };
+        let name = capacity.groups.get(&silent).map_or("a group", |it| &it.name);
+        retry.wait(&format!(
+            "no majority of {name} tells its limits: see 'kvraft status', or name more in --cluster"
+        ))?;
+    }
 }
 
 /// Returns how much each group gets, if it gets any keys.
