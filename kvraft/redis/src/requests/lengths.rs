@@ -43,27 +43,25 @@ impl Connection {
         if length <= LONG {
             return Ok(());
         }
-        let entry_at = |start| words.get(start).and_then(table::find);
-        let start = match entry_at(0).map(|it| it.name) {
+        let start = match words.get(0).and_then(table::find).map(|it| it.name) {
             // They store nothing, so only the limit on commands applies.
-            Some("echo" | "ping") => return Ok(()),
+            Some("echo" | "ping" | "command" | "info" | "pubsub") => return Ok(()),
+            Some("unsubscribe" | "punsubscribe" | "sunsubscribe") => return Ok(()),
             Some("once") => 3,
             Some("onceat") => 6,
             _ => 0,
         };
-        if place > start && entry_at(start).is_some_and(|it| is_limited_key(it, place - start)) {
-            key_fits(length)
-        } else {
-            value_fits(length, &self.shared)
+        match words.get(start).and_then(table::find) {
+            Some(entry) if is_limited_key(entry, place as i64 - start as i64) => key_fits(length),
+            _ => value_fits(length, &self.shared),
         }
     }
 }
 
-/// Returns whether the word at this place is a key whose length the command limits. To a read of a
-/// collection, a long key is only a missing one.
-fn is_limited_key(entry: &Entry, place: usize) -> bool {
-    let (KeyPlaces { first, last, step, .. }, place) = (entry.keys, place as i64);
-    // Where the last key counts from the end, the words after it must be short too.
+/// Returns whether the word at this place is a key of a string command. To other commands, such as
+/// `LPOP`, a long key may be only a missing one.
+fn is_limited_key(entry: &Entry, place: i64) -> bool {
+    let KeyPlaces { first, last, step, .. } = entry.keys;
     let is_in_range = (1..=place).contains(&first) && (last < 0 || place <= last);
-    is_in_range && (place - first) % step == 0 && (entry.plain.is_some() || entry.is_write())
+    is_in_range && (place - first) % step == 0 && entry.plain.is_some() && entry.name != "type"
 }

@@ -3,7 +3,7 @@
 
 use crate::groups::expect_soon;
 use crate::machine::{
-    Client, DEFAULT_LOG_LIMIT, Machine, fails, start_new, stop, succeeds, wait_for,
+    Client, DEFAULT_LOG_LIMIT, KillOnDrop, Machine, fails, start_new, stop, succeeds, wait_for,
 };
 use std::io::Write;
 use std::process::Child;
@@ -196,4 +196,16 @@ fn clients_wait_for_a_slow_script_which_runs_once() {
     assert_eq!(subscriber.answer(), "message news done");
     assert_eq!((runs(), slow.figure("term")), (1, term));
     servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn a_long_argument_is_legal_where_nothing_stores_it() {
+    let (machine, _, server) = start_new(&["--max-value=8MiB"]);
+    let (_server, mut client) = (KillOnDrop(server), machine.client(1));
+    let (key, value) = (vec![b'k'; 2 * MIB], vec![b'v'; 9 * MIB]);
+    client.expect(&[("RPUSH list a", "1")]);
+    assert_eq!(client.ask_words(&[b"BLPOP", &key, b"list", b"0"]), "list a");
+    assert_eq!(client.ask_words(&[b"SREM", &key, b"a"]), "0");
+    assert_eq!(client.ask_words(&[b"TYPE", &key]), "none");
+    assert_eq!(client.ask_words(&[b"COMMAND", b"GETKEYS", b"SET", b"a", &value]), "a");
 }
