@@ -47,6 +47,10 @@ const SLOW_READS: Duration = Duration::from_millis(25);
 /// 3. `SCRIPT KILL` reaches only the new leader, so the clients of the old one keep waiting.
 const PAUSE_AFTER_FREEZE: Duration = Duration::from_secs(1);
 
+/// It finishes what it begins in this time after the pause, or frequent freezes would let no long
+/// script end.
+const TIME_TO_REPEAT: Duration = Duration::from_secs(5);
+
 /// The leader accepts a batch of plain commands as a whole, even if it crosses `--max-data`. So a
 /// batch has at most this share of that limit, unless it is short.
 const BATCHES_PER_STORE: usize = 128;
@@ -71,8 +75,8 @@ pub struct Driver {
     has_execution: bool,
     /// Whether [slow reads](SLOW_READS) have kept writes waiting, so that these go first.
     owes_writes: bool,
-    /// No execution begins before this time.
-    paused_until: Instant,
+    /// The end of the last [pause after a freeze](PAUSE_AFTER_FREEZE).
+    paused_until: Option<Instant>,
     /// The last applied entry.
     applied: Index,
     /// The last entry whose replies the runtime has taken.
@@ -109,7 +113,7 @@ impl Driver {
             results: None,
             has_execution: false,
             owes_writes: false,
-            paused_until: Instant::ZERO,
+            paused_until: None,
             applied: Index::BEFORE_FIRST,
             answered: Index::BEFORE_FIRST,
             finished: VecDeque::new(),
@@ -182,11 +186,15 @@ impl Driver {
         // The replies of the last execution leave first. If they waited for this one and its sync,
         // their clients would miss the next one.
         let awaits_replies = !execution.writes.is_empty() && self.answered < replica.applied();
-        if awaits_replies || work.now < self.paused_until {
+        if awaits_replies || self.is_paused(work.now) {
             return false;
         }
         self.results = Some(self.execute(server, &execution, work.now, serve));
         true
+    }
+
+    fn is_paused(&self, now: Instant) -> bool {
+        self.paused_until.is_some_and(|end| now < end)
     }
 
     fn execute(
@@ -206,10 +214,13 @@ impl Driver {
         };
         let shown = &self.engine.long_run;
         let interrupts = Interrupts { serve: RefCell::new(serve), shown, began: (now, began) };
+        let is_repetition = self.paused_until.is_some_and(|end| now < end + TIME_TO_REPEAT);
+        let may_give_up = !is_repetition && !server.server().other_voters().is_empty();
         let is_given_up = Cell::new(false);
         let interrupt = |run, now| {
             let end = interrupts.run(&self.shared, run, now);
-            if end.is_some() || !self.watchdog.as_ref().is_some_and(Watchdog::was_frozen) {
+            let was_frozen = self.watchdog.as_ref().is_some_and(Watchdog::was_frozen);
+            if end.is_some() || !was_frozen || !may_give_up {
                 return end;
             }
             log::warn!("{run}, but this server was frozen. The leader will run it again");
@@ -239,7 +250,7 @@ impl Driver {
         host.toggle_watchdog();
         if is_given_up.get() {
             (reads, writes) = (Vec::new(), Vec::new());
-            self.paused_until = now + host.clock().saturating_sub(began) + PAUSE_AFTER_FREEZE;
+            self.paused_until = Some(now + host.clock().saturating_sub(began) + PAUSE_AFTER_FREEZE);
         }
 
         let applied = server.server().applied();
@@ -404,11 +415,11 @@ impl Driver {
 
     /// Returns when to call [`advance`](Self::advance) at the latest.
     pub fn next_wakeup(&self) -> Option<Instant> {
-        if self.has_execution && self.paused_until <= self.shared.now() {
+        if self.has_execution && !self.is_paused(self.shared.now()) {
             return Some(Instant::ZERO);
         }
         let all = [
-            self.has_execution.then_some(self.paused_until),
+            if self.has_execution { self.paused_until } else { None },
             self.engine.hub.borrow().next_wakeup(),
             self.reclaimer.next_wakeup(),
             self.failover.next_wakeup(),

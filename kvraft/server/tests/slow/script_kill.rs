@@ -1,12 +1,14 @@
 //! Endless scripts at real servers.
 
 use crate::machine::{
-    Client, KillOnDrop, Machine, connect, converse, exchange, run, start_new, stop, succeeds,
-    wait_for,
+    Client, KillOnDrop, LONG_ELECTION_TIMEOUT, Machine, connect, converse, exchange, run,
+    start_new, stop, succeeds, wait_for,
 };
 use crate::thaws::signal;
 use std::fs;
 use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
 
 pub const NO_LIMIT: &str = "--max-run-time=10m";
 pub const ENDLESS: &str = "EVAL \"redis.call('SET', 'a', 'lost') \
@@ -164,6 +166,40 @@ fn a_thawed_leader_gives_up_its_script_and_follows_its_successor() {
     assert!(wait_for(60, || machine.log(old).contains("but this server was frozen")));
     assert!(wait_for(60, || machine.client(old).ask("GET a") == "2"));
     assert_eq!(runs(&machine, old), 1);
+}
+
+/// Freezes a server during its script, and lets it notice that.
+#[expect(clippy::disallowed_methods, reason = "the freeze is real")]
+fn freeze_briefly(server: &KillOnDrop) {
+    signal(server, "STOP");
+    sleep(Duration::from_millis(700));
+    signal(server, "CONT");
+    sleep(Duration::from_millis(500));
+}
+
+#[test]
+#[ignore = "long"]
+fn a_single_server_goes_on_with_its_script_after_a_freeze() {
+    let (machine, _, server) = start_new(&[NO_LIMIT]);
+    let (server, mut client) = (KillOnDrop(server), machine.client(1));
+    begin(&machine, &mut client, ENDLESS);
+    freeze_briefly(&server);
+    assert!(!machine.log(1).contains("but this server was frozen"));
+    machine.client(1).expect(&[("SCRIPT KILL", "OK")]);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_leader_that_is_frozen_again_goes_on_with_the_repeated_script() {
+    let machine = Machine::new();
+    let servers = machine.start_three(&[NO_LIMIT, LONG_ELECTION_TIMEOUT]);
+    let mut client = machine.client(machine.client(1).figure("leader_id") as u16);
+    let leader = begin(&machine, &mut client, ENDLESS);
+    let server = &servers[usize::from(leader) - 1];
+    freeze_briefly(server);
+    assert!(wait_for(60, || (1..=3).map(|it| runs(&machine, it)).sum::<usize>() > 1));
+    freeze_briefly(server);
+    assert_eq!(machine.log(leader).matches("but this server was frozen").count(), 1);
 }
 
 #[test]
