@@ -49,3 +49,19 @@ fn all_commands_run_that_arrive_before_the_end_of_a_connection() {
         assert!(has_run_all, "commands are dropped after this ending: {name}");
     }
 }
+
+#[test]
+#[cfg(feature = "types")]
+fn a_reset_ends_a_blocking_pop_behind_which_much_input_waits() {
+    let machine = Machine::new();
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    let mut observer = machine.client(1);
+    assert!(wait_for(60, || observer.ask("DEL a") == "0"));
+    let mut worker = connect(machine.port(1));
+    worker.write_all(b"PING\r\nBLPOP jobs 0\r\n").unwrap();
+    assert!(wait_for(60, || observer.figure("blocked_clients") == 1));
+    worker.set_write_timeout(Some(std::time::Duration::from_millis(500))).unwrap();
+    while worker.write_all(&b"PING\r\n".repeat(100_000)).is_ok() {}
+    drop(worker);
+    assert!(wait_for(20, || observer.figure("blocked_clients") == 0));
+}
