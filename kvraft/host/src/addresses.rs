@@ -25,7 +25,7 @@ const OWN_LOOKUP_LIMIT: Duration = Duration::from_secs(30);
 /// Waits for a lookup, as [`Lookup::wait`] does. Tests have their own.
 type Pending = Box<dyn Fn(Duration) -> Option<io::Result<Vec<SocketAddr>>>>;
 
-fn start_lookup(text: &str) -> Pending {
+pub(crate) fn start_lookup(text: &str) -> Pending {
     let lookup = Lookup::start(text);
     Box::new(move |limit| lookup.wait(limit))
 }
@@ -47,16 +47,6 @@ impl Addresses {
     /// Finds the addresses of all servers. `me` is the index of this one, and `listen` the address
     /// that its user has chosen for it.
     pub fn find(
-        peers: &[String],
-        me: usize,
-        listen: Option<&String>,
-        has_certificates: bool,
-        explain: Explain,
-    ) -> Result<Self, HostError> {
-        Self::find_with(start_lookup, peers, me, listen, has_certificates, explain)
-    }
-
-    fn find_with(
         start: fn(&str) -> Pending,
         peers: &[String],
         me: usize,
@@ -70,7 +60,8 @@ impl Addresses {
         }
         let known: Vec<_> = hosts.iter().filter_map(Host::address).collect();
         check_distinct(&hosts).map_err(HostError::Peers)?;
-        if let Some(address) = shared_address(&hosts) {
+        // According to the name server, two servers may need the same address.
+        if let Some(address) = needed_twice(&hosts, Host::ip).map(SocketAddr::from) {
             log::warn!(target: log_target(LOG), "{}", explain(&Warning::SameAddress(address)));
         }
         check_loopback(&known, has_certificates)?;
@@ -318,11 +309,6 @@ fn check_distinct(hosts: &[Host<'_>]) -> Result<(), AddressError> {
     }
 }
 
-/// Returns an address that two servers need, according to the name server.
-fn shared_address(hosts: &[Host<'_>]) -> Option<SocketAddr> {
-    needed_twice(hosts, Host::ip).map(SocketAddr::from)
-}
-
 /// Returns a place and a port that two servers need. Skips hosts without a `place`.
 fn needed_twice<'a, T: Clone + Ord>(
     hosts: &[Host<'a>],
@@ -392,7 +378,7 @@ mod tests {
             (2, None, true, "0.0.0.0:7001"),
         ] {
             let (peers, explain) = (&peers[..count], Warning::to_string);
-            let found = Addresses::find_with(slow, peers, 0, listen, has_certificates, explain);
+            let found = Addresses::find(slow, peers, 0, listen, has_certificates, explain);
             assert_eq!(found.unwrap().listen[0].to_string(), expected);
         }
     }

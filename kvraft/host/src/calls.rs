@@ -4,7 +4,7 @@
 use crate::dispatch::Cx;
 use crate::pace::{Pace, Stopwatch};
 use crate::protocol::{CallError, Server};
-use crate::throttle::{Refusal, Throttle};
+use crate::throttle::Throttle;
 use kvraft_rsm::internal::check_value;
 use kvraft_rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
@@ -311,8 +311,7 @@ impl<S: Service, C> Calls<S, C> {
         for (_, Call { caller, .. }) in self.queue.drain(..late) {
             self.finished.push((caller, Err(Failure::Local(CallError::NotDone))));
         }
-        while let Some((Call { caller, .. }, refusal)) = self.throttle.next_refused(now) {
-            let why = if refusal == Refusal::Busy { CallError::Busy } else { CallError::NotDone };
+        while let Some((Call { caller, .. }, why)) = self.throttle.next_refused(now) {
             self.finished.push((caller, Err(Failure::Local(why))));
         }
         self.next_expiry(limit)

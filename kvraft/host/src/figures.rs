@@ -111,11 +111,6 @@ impl Figures {
         now >= self.publish_at
     }
 
-    /// Returns whether anything reads the published figures.
-    pub(crate) fn has_readers(&self) -> bool {
-        self.published.is_shared()
-    }
-
     pub(crate) fn publish(&mut self, metrics: Option<String>, now: Instant) {
         if let Some(metrics) = metrics {
             self.published.set(metrics);

@@ -332,7 +332,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         }
         self.next_roll_call = server.maybe_call_roll(cx);
         let is_full = || extension::is_full(&self.clients, self.figures.occupancy);
-        if let Some(read) = self.health.next_read_unless(server, cx.now, is_full) {
+        if let Some(read) = self.health.next_read(server, cx.now, is_full) {
             // The read is for this server's own group. The dispatch knows of the others.
             let session = self.open_for_program(server);
             server.start(cx, session, read);
@@ -349,7 +349,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         self.warnings.log_refusals::<S, C>(server, cx);
         if self.figures.is_due(cx.now) {
             let view = NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx);
-            let metrics = self.figures.has_readers().then(|| view.metrics());
+            let metrics = self.figures.published.is_shared().then(|| view.metrics());
             self.figures.publish(metrics, cx.now);
         }
     }

@@ -83,12 +83,8 @@ impl Questions {
     }
 
     /// Answers the questions whose answer is known. Returns a read if the others need one.
-    pub fn next_read<S: Service>(&mut self, server: &Server<S>, now: Instant) -> Option<S::Op> {
-        self.next_read_unless(server, now, || false)
-    }
-
-    /// Does the same for a server that can be full of clients.
-    pub(crate) fn next_read_unless<S: Service>(
+    /// `is_full` says whether the server is full of clients.
+    pub fn next_read<S: Service>(
         &mut self,
         server: &Server<S>,
         now: Instant,

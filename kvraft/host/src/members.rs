@@ -64,6 +64,7 @@ impl ClusterView {
 /// replaces 3 2
 /// highest 3
 /// ```
+#[derive(Default)]
 pub(crate) struct Description {
     /// The id of the cluster.
     pub id: u64,
@@ -108,10 +109,7 @@ impl Description {
         let mut description = Self {
             id: u64::from_str_radix(words.next()?, 16).ok()?,
             founders: words.map(String::from).collect(),
-            members: Vec::new(),
-            replaces: BTreeMap::new(),
-            highest: 0,
-            leaving: Vec::new(),
+            ..Self::default()
         };
         for line in lines {
             description.parse_line(line);

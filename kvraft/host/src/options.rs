@@ -1,6 +1,6 @@
 //! The options of a server, and their checks.
 
-use crate::addresses::{Addresses, Explain, client_name, only_here, server_address};
+use crate::addresses::{Addresses, Explain, client_name, only_here, server_address, start_lookup};
 use crate::error::HostError;
 use crate::password::PasswordCheck;
 use kvraft_rsm::internal::is_same_address;
@@ -94,8 +94,16 @@ impl Options {
 
     /// Returns the addresses, and the number of the certificate's files.
     fn find_place(&self, explain: Explain) -> Result<(Addresses, u16), HostError> {
+        let has_certificates = self.certificates.is_some();
         let find = |peers: &[String], me| {
-            Addresses::find(peers, me, self.listen.as_ref(), self.certificates.is_some(), explain)
+            Addresses::find(
+                start_lookup,
+                peers,
+                me,
+                self.listen.as_ref(),
+                has_certificates,
+                explain,
+            )
         };
         let has_changed = |it: &Identity| it.me == self.me && it.standing.has_list;
         let Some(own) = Identity::try_read(&self.data)?.filter(has_changed) else {

@@ -261,6 +261,27 @@ struct NoHost;
 
 impl HostInfo for NoHost {}
 
+/// Shows a command nothing but the membership.
+impl NodeInfo for ClusterView {
+    fn info(&self, _: Option<&str>) -> String {
+        String::new()
+    }
+
+    fn writes(&self) -> Option<u64> {
+        None
+    }
+
+    fn host(&self) -> &dyn HostInfo {
+        self
+    }
+}
+
+impl HostInfo for ClusterView {
+    fn cluster(&self) -> ClusterView {
+        self.clone()
+    }
+}
+
 /// Why a call has no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

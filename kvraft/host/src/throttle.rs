@@ -12,6 +12,7 @@
 //! guess, so the window begins small, and grows only while calls get answers, as TCP's does.
 
 use crate::pace::{Load, time_of};
+use crate::protocol::CallError;
 use labrpc::Instant;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -27,15 +28,6 @@ const FIRST_WINDOW: usize = 8;
 
 /// What each answer adds to the window while calls wait.
 const GROWTH: usize = 3;
-
-/// Why a call doesn't begin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
-    /// Other calls have been in its way.
-    Busy,
-    /// The server couldn't pass any call on until its timeout.
-    Unavailable,
-}
 
 /// The calls that haven't begun. Each is a `T`.
 pub struct Throttle<T> {
@@ -143,11 +135,12 @@ impl<T> Throttle<T> {
         }
     }
 
-    /// Removes a call that can't get its answer in time, if there is one.
-    pub fn next_refused(&mut self, now: Instant) -> Option<(T, Refusal)> {
+    /// Removes a call that can't get its answer in time, if there is one. It is `Busy` if other
+    /// calls have been in its way, and `NotDone` if the server couldn't pass any call on.
+    pub fn next_refused(&mut self, now: Instant) -> Option<(T, CallError)> {
         let (since, _) = *self.waiting.front()?;
         if self.deadline(since) <= now {
-            let why = if self.open_since.is_some() { Refusal::Busy } else { Refusal::Unavailable };
+            let why = if self.open_since.is_some() { CallError::Busy } else { CallError::NotDone };
             return self.waiting.pop_front().map(|(_, call)| (call, why));
         }
         // After a period, the load is that of these calls, and not of earlier ones.
@@ -158,7 +151,7 @@ impl<T> Throttle<T> {
         let in_log = if backlog.is_zero() { 0 } else { entries_in(backlog, cost) };
         let places = entries_in(self.timeout / 2, least_cost).max(1).saturating_sub(in_log);
         if self.waiting.len() > places {
-            return self.waiting.pop_back().map(|(_, call)| (call, Refusal::Busy));
+            return self.waiting.pop_back().map(|(_, call)| (call, CallError::Busy));
         }
         None
     }

@@ -4,6 +4,7 @@ use crate::dispatch::Cx;
 use crate::error::Warning;
 use crate::protocol::{Protocol, Server};
 use kvraft_rsm::Service;
+use kvraft_rsm::internal::CatchUp;
 use labrpc::{Instant, NodeId};
 use runtime::internal::log_target;
 use std::time::Duration;
@@ -16,14 +17,6 @@ const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 /// How often the log shows the progress of a server that catches up.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
-
-/// What the log says of a catch-up in progress.
-#[derive(Clone, Copy, Default)]
-struct LoggedCatchUp {
-    /// How long the catch-up had lasted at the last line. `None` before the first line.
-    elapsed: Option<Duration>,
-    snapshots: u32,
-}
 
 /// What the log says already.
 #[derive(Default)]
@@ -40,7 +33,8 @@ pub struct Warnings {
     had_lost_state: bool,
     /// The server that [needed an update](kvraft_rsm::Server::outdated) at the last step.
     outdated: Option<NodeId>,
-    catch_up: LoggedCatchUp,
+    /// The progress that the log has shown last.
+    catch_up: Option<CatchUp>,
     /// The last catch-up that this server has [given up](kvraft_rsm::Server::given_up).
     given_up: Option<(NodeId, u64)>,
     /// Until then, refused writes are not logged again: see [`WARNING_PAUSE`].
@@ -109,13 +103,13 @@ impl Warnings {
     /// Logs the progress of this server while it catches up with its leader.
     fn log_catch_up<S: Service>(&mut self, server: &Server<S>) {
         let Some(progress) = server.server().catch_up() else {
-            if std::mem::take(&mut self.catch_up).elapsed.is_some() {
+            if self.catch_up.take().is_some() {
                 let applied = server.server().applied();
                 log::info!(target: log_target(LOG), "the catch-up has ended, at log index {applied}");
             }
             return;
         };
-        let is_new_snapshot = progress.snapshots > self.catch_up.snapshots;
+        let is_new_snapshot = progress.snapshots > self.catch_up.map_or(0, |it| it.snapshots);
         if is_new_snapshot && progress.snapshots > 1 {
             log::warn!(target: log_target(LOG),
                 "this server begins again, with snapshot number {}. Either the leader has changed, \
@@ -124,11 +118,10 @@ impl Warnings {
             );
         }
         // A follower that lags for a moment isn't worth a line.
-        let due = self.catch_up.elapsed.unwrap_or_default() + PROGRESS_INTERVAL;
+        let due = self.catch_up.map_or(Duration::ZERO, |it| it.elapsed) + PROGRESS_INTERVAL;
         if is_new_snapshot || progress.elapsed >= due {
             log::info!(target: log_target(LOG), "this server catches up, and {progress}");
-            self.catch_up =
-                LoggedCatchUp { elapsed: Some(progress.elapsed), snapshots: progress.snapshots };
+            self.catch_up = Some(progress);
         }
     }
 

@@ -95,7 +95,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
 
     fn next_wakeup(&self) -> Option<Instant> {
         // A server that is alone and idle has no other reason to wake up.
-        let figures = self.figures.has_readers().then_some(self.figures.publish_at);
+        let figures = self.figures.published.is_shared().then_some(self.figures.publish_at);
         self.dispatch
             .next_wakeup()
             .into_iter()

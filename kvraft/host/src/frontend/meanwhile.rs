@@ -2,7 +2,7 @@
 
 use super::{Client, GatewayFrontend};
 use crate::dispatch::{Dispatch, Work};
-use crate::protocol::{HostInfo, NodeInfo, Protocol, Server};
+use crate::protocol::{Protocol, Server};
 use crate::view::ClusterView;
 use kvraft_rsm::Service;
 use runtime::internal::{Admission, BusyFrontend, Meanwhile};
@@ -30,35 +30,10 @@ impl<C, D> GatewayFrontend<C, D> {
                 return ControlFlow::Break(());
             }
             let view = ClusterView::new(server, work.me, &figures.servers);
-            let info = BusyNode { cluster: ClusterView { id: figures.cluster, ..view } };
+            let info = ClusterView { id: figures.cluster, ..view };
             node.serve(&mut Waiting { connect, clients, touched, info, service: PhantomData }, now);
             ControlFlow::Continue(())
         })
-    }
-}
-
-/// What an urgent command can learn of a busy server.
-struct BusyNode {
-    cluster: ClusterView,
-}
-
-impl NodeInfo for BusyNode {
-    fn info(&self, _: Option<&str>) -> String {
-        String::new()
-    }
-
-    fn writes(&self) -> Option<u64> {
-        None
-    }
-
-    fn host(&self) -> &dyn HostInfo {
-        self
-    }
-}
-
-impl HostInfo for BusyNode {
-    fn cluster(&self) -> ClusterView {
-        self.cluster.clone()
     }
 }
 
@@ -66,7 +41,8 @@ struct Waiting<'a, S, C> {
     connect: &'a mut dyn FnMut() -> C,
     clients: &'a mut Vec<Option<Client<C>>>,
     touched: &'a mut Vec<usize>,
-    info: BusyNode,
+    /// What an urgent command can learn of a busy server.
+    info: ClusterView,
     service: PhantomData<S>,
 }
 

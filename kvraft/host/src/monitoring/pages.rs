@@ -21,6 +21,7 @@ impl Published {
         *self.lock() = Some(text);
     }
 
+    /// Returns whether anything reads the figures.
     pub(crate) fn is_shared(&self) -> bool {
         Arc::strong_count(&self.0) > 1
     }

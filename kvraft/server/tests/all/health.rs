@@ -37,7 +37,7 @@ fn ask(world: &mut World<Server>, count: usize, time: Duration) -> (Vec<Health>,
                 questions.on_result(session, result.is_ok(), server, &Direct);
                 server.close(session);
             }
-            if let Some(read) = questions.next_read(server, cx.now) {
+            if let Some(read) = questions.next_read(server, cx.now, || false) {
                 let session = server.open();
                 server.start(cx, session, read);
                 questions.on_read(session, cx.now);
