@@ -16,17 +16,20 @@
 
 use super::{Serve, advice, host_and_port, logger, on_stop_request, position, variables, words};
 use kvraft_host::operator::{AdminError, MembershipClient, Unusable};
+use kvraft_host::thread::lock;
 use kvraft_host::{HostError, client_name};
 use kvraft_rsm::internal::is_same_address;
 use runtime::internal::{FolderState, Identity, discard_folder};
 use runtime::{Remedy, Stopper};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
 /// The time between two attempts to reach the cluster.
 const PAUSE: Duration = Duration::from_secs(1);
+
+const KNOWS_CLUSTER: &str = "a cluster has answered before";
 
 /// The options of `kvraft start`.
 #[derive(clap::Parser, Debug)]
@@ -59,8 +62,8 @@ impl Start {
         variables::warn_of_unknown(&<Self as clap::CommandFactory>::command());
         let mut starter = Starter::new(self, explain)?;
         let shutdown = starter.shutdown.clone();
-        on_stop_request(&starter.serve, move || shutdown.request())?;
-        while !starter.shutdown.lock().is_requested {
+        on_stop_request(&starter.serve, move || lock(&shutdown).request())?;
+        while !lock(&starter.shutdown).is_requested {
             starter.step()?;
         }
         log::info!("stopped");
@@ -69,47 +72,21 @@ impl Start {
 }
 
 /// Stops whatever runs when a signal arrives. Process 1 ignores a signal that it doesn't handle.
-#[derive(Clone, Default)]
-struct Shutdown(Arc<Mutex<ShutdownState>>);
-
 #[derive(Default)]
-struct ShutdownState {
+struct Shutdown {
     is_requested: bool,
     server: Option<Stopper>,
 }
 
 impl Shutdown {
-    fn lock(&self) -> MutexGuard<'_, ShutdownState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn request(&self) {
-        let mut state = self.lock();
-        state.is_requested = true;
-        if let Some(server) = &state.server {
+    fn request(&mut self) {
+        self.is_requested = true;
+        if let Some(server) = &self.server {
             server.stop();
         } else {
             // Each step on the data directory survives a crash.
             log::info!("stopped");
             std::process::exit(0);
-        }
-    }
-}
-
-/// Why a server with an empty data directory must not found a cluster.
-#[derive(Clone, Copy)]
-enum Obstacle {
-    IsSpare,
-    NeverEmpty,
-    KnowsCluster,
-}
-
-impl Obstacle {
-    fn text(self) -> &'static str {
-        match self {
-            Self::IsSpare => "it is a spare server",
-            Self::NeverEmpty => "it has --never-empty. 'kvraft restore' can fill the directory",
-            Self::KnowsCluster => "a cluster has answered before",
         }
     }
 }
@@ -130,8 +107,9 @@ struct Starter {
     number: Option<usize>,
     /// Asks the other listed servers.
     cluster: MembershipClient,
-    obstacle: Option<Obstacle>,
-    shutdown: Shutdown,
+    /// Why a server with an empty data directory must not found a cluster.
+    obstacle: Option<&'static str>,
+    shutdown: Arc<Mutex<Shutdown>>,
     explain: fn(&AdminError) -> String,
     /// The last reason to wait that the log has.
     logged: String,
@@ -170,11 +148,13 @@ impl Starter {
                 .into());
         }
         let obstacle = match number {
-            None => Some(Obstacle::IsSpare),
-            Some(_) if never_empty => Some(Obstacle::NeverEmpty),
+            None => Some("it is a spare server"),
+            Some(_) if never_empty => {
+                Some("it has --never-empty. 'kvraft restore' can fill the directory")
+            }
             Some(_) => None,
         };
-        let (shutdown, logged) = (Shutdown::default(), String::new());
+        let (shutdown, logged) = (Arc::default(), String::new());
         Ok(Self { serve, peers, address, number, cluster, obstacle, shutdown, explain, logged })
     }
 
@@ -262,7 +242,7 @@ impl Starter {
         if error.unusable_servers().any(Unusable::is_refusal) {
             self.wait("for a server that runs, but refuses it", &reasons);
         } else if let Some(obstacle) = self.obstacle {
-            let event = format!("for the cluster, because it has no data, and {}", obstacle.text());
+            let event = format!("for the cluster, because it has no data, and {obstacle}");
             self.wait(&event, &reasons);
         } else {
             log::info!("has no data, and founds a new cluster if all of --peers have none");
@@ -274,7 +254,7 @@ impl Starter {
 
     /// Adds this server to the cluster, which replaces a member with the same address.
     fn join(&mut self) -> Result<(), String> {
-        self.obstacle.get_or_insert(Obstacle::KnowsCluster);
+        self.obstacle.get_or_insert(KNOWS_CLUSTER);
         if self.is_address_taken() {
             self.wait("for its address", &format!("another server runs at {}", self.address));
             return Ok(());
@@ -318,7 +298,7 @@ impl Starter {
             End::Stopped => {}
             // A member has reached this server before `watch` has reached the member.
             End::Refused(_) if is_empty(&self.serve.data) => {
-                self.obstacle = Some(Obstacle::KnowsCluster);
+                self.obstacle = Some(KNOWS_CLUSTER);
             }
             End::Refused(advice) => return Err(advice),
         }
@@ -335,11 +315,11 @@ impl Starter {
     fn run_server(&self, on_start: impl FnOnce(Stopper)) -> Result<End, String> {
         let (prepared, protocol, store) = self.serve.prepare_store(true)?;
         let server = prepared.node.stopper();
-        self.shutdown.lock().server = Some(server.clone());
+        lock(&self.shutdown).server = Some(server.clone());
         on_start(server.clone());
         let result = prepared.run(store, protocol());
         server.stop();
-        self.shutdown.lock().server = None;
+        lock(&self.shutdown).server = None;
         let Err(error) = result else { return Ok(End::Stopped) };
         let remedy = if let HostError::Runtime(error) = &error { error.remedy() } else { None };
         match remedy {
