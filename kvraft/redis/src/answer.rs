@@ -192,12 +192,6 @@ impl Answer {
         }
     }
 
-    /// Returns the error for a command without a response, if the usual one would mislead.
-    pub fn unanswered(&self) -> Option<&'static str> {
-        let Self::Swept(sweep) = self else { return None };
-        Some(sweep.unanswered())
-    }
-
     /// Returns what to ask the store next, if its response isn't enough for the answer.
     pub fn next_page(&mut self, response: &Response, shared: &Shared) -> Option<Command> {
         match (&mut *self, response) {

@@ -93,18 +93,13 @@ pub struct Environment<'a> {
 }
 
 /// All subscribers of a server.
+#[derive(Default)]
 pub struct Audience {
     /// Follows the server's own log. With groups, only the clients of Sentinel subscribe here.
     own: Channels,
     /// By database.
     feeds: BTreeMap<u8, Feed>,
     has_groups: bool,
-}
-
-impl Default for Audience {
-    fn default() -> Self {
-        Self { own: Channels::new(None), feeds: BTreeMap::new(), has_groups: false }
-    }
 }
 
 impl Receivers for Audience {
@@ -162,7 +157,8 @@ impl Hub {
     pub fn change_subscriptions(&mut self, client: SharedMailbox, command: Copied) {
         self.is_used = true;
         let feed = client.borrow().feed;
-        self.audience.channels(feed).catch_ups.add_change(SubscriptionChange { client, command });
+        let catch_ups = &mut self.audience.channels(feed).catch_ups;
+        catch_ups.new_changes.push(SubscriptionChange { client, command });
     }
 
     /// Blocks a client until the servers have answered a question: those that follow a feed, or
@@ -425,7 +421,8 @@ impl Hub {
 
 /// Takes the result of putting back what was popped for a client that has left.
 fn finish_put_back(operation: &Operation, result: &OperationResult) -> Next {
-    if has_integer_reply(result) {
+    // `LPUSH`, `RPUSH` and `ZADD` reply with an integer unless they fail.
+    if matches!(result, Ok(Outcome::Done(Response::Value(Some(it)))) if it.starts_with(b":")) {
         return Next::End;
     }
     if operation.may_repeat(result) {
@@ -436,10 +433,4 @@ fn finish_put_back(operation: &Operation, result: &OperationResult) -> Next {
          {result:?}"
     );
     Next::End
-}
-
-/// Returns whether a command was done, and its reply is an integer in RESP. `LPUSH`, `RPUSH` and
-/// `ZADD` reply with an integer unless they fail.
-fn has_integer_reply(result: &OperationResult) -> bool {
-    matches!(result, Ok(Outcome::Done(Response::Value(Some(reply)))) if reply.starts_with(b":"))
 }

@@ -61,7 +61,8 @@ impl Interpreter {
         if self.compiled.len() >= MAX_COMPILED {
             self.reset();
         }
-        let function = self.machine.get_or_insert_with(Machine::new).compile(text)?;
+        let new = || Machine::new().expect("the sandbox depends on no input");
+        let function = self.machine.get_or_insert_with(new).compile(text)?;
         self.compiled.insert(name, Compiled { function, is_read_only });
         Ok(())
     }

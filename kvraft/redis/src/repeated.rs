@@ -28,16 +28,16 @@ const NULL_ARRAYS: &[&str] = &[
 ];
 
 /// A value, or the beginning of an array, a set or a map.
-struct Token<'a> {
+pub struct Token<'a> {
     bytes: &'a [u8],
-    kind: u8,
+    pub kind: u8,
     /// Its string, or else the rest of its line.
-    text: &'a [u8],
+    pub text: &'a [u8],
     /// The number on its line, unless that is negative.
     length: Option<usize>,
 }
 
-fn tokens(mut rest: &[u8]) -> impl Iterator<Item = Token<'_>> {
+pub fn tokens(mut rest: &[u8]) -> impl Iterator<Item = Token<'_>> {
     std::iter::from_fn(move || {
         let mut end = rest.windows(2).position(|it| it == b"\r\n")?;
         let (&kind, mut text) = rest[..end].split_first()?;

@@ -143,7 +143,11 @@ impl Item {
     /// Notes that there is no response. `needs_upgrade` tells whether a server may not know the
     /// commands.
     pub fn give_up(&mut self, why: NoAnswer, needs_upgrade: bool, shared: &Shared) {
-        let own = if let Answers::One(answer) = &self.answers { answer.unanswered() } else { None };
+        // After a sweep, the usual errors would mislead.
+        let own = match &self.answers {
+            Answers::One(Answer::Swept(sweep)) => Some(sweep.unanswered()),
+            _ => None,
+        };
         self.error = own.or(Some(match why {
             NoAnswer::Superseded if self.is_write => ErrorReply::Superseded.text(),
             NoAnswer::Forgotten if self.is_write => ErrorReply::Forgotten.text(),

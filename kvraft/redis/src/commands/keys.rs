@@ -8,7 +8,7 @@ use crate::batch::requirements::{Extra, Sharing};
 use crate::connection::parse_database;
 use crate::draft::db::{Db, Type};
 use crate::draft::reply::{Done, Out, ensure};
-use crate::draft::words::{Options, integer, is, pattern};
+use crate::draft::words::{Options, integer, is, parse, pattern};
 use crate::engine::Engine;
 use crate::entry::{Entry, Route, plain_read, plain_write, read, write};
 use crate::errors::{NO_SUCH_KEY, NOT_AN_INTEGER, OTHER_DATABASE, SYNTAX_ERROR, too_long_pattern};
@@ -167,8 +167,7 @@ struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     fn parse(arguments: Arguments<'a>, shared: &Shared) -> Result<Self, String> {
-        let cursor = str::from_utf8(&arguments[1]).ok().and_then(|text| text.parse().ok());
-        let cursor: u64 = cursor.ok_or("ERR invalid cursor")?;
+        let cursor: u64 = parse(&arguments[1]).ok_or("ERR invalid cursor")?;
         let (mut pattern, mut limit, mut kind) = (None, 10, None);
         let mut options = arguments.from(2);
         while let Some(option) = options.next() {

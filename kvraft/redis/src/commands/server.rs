@@ -11,6 +11,7 @@ use crate::entry::{
 };
 use crate::errors::{OTHER_DATABASE, SYNTAX_ERROR, wrong_arity};
 use crate::internal_names::{CHOOSE_MASTER, HAS_DATABASES, NAMED_MASTER, PROBE};
+use crate::sentinel::Question;
 use crate::shared::Shared;
 use crate::sweep::{Sweep, empty_write};
 use crate::users::Right;
@@ -144,9 +145,15 @@ pub const SERVER_COMMANDS: &[Entry] = &[
         "Names the leader as the master: SENTINEL GET-MASTER-ADDR-BY-NAME name | MASTER name | \
          MASTERS | SENTINELS name | REPLICAS name | CKQUORUM name | MYID",
         &[
-            local_subcommand("get-master-addr-by-name", 3, Connection::master_address),
-            local_subcommand("master", 3, Connection::master),
-            local_subcommand("masters", 2, Connection::masters),
+            local_subcommand("get-master-addr-by-name", 3, |client, arguments, node| {
+                client.find_master(Question::Address, arguments, node);
+            }),
+            local_subcommand("master", 3, |client, arguments, node| {
+                client.find_master(Question::Master(arguments[2].into()), arguments, node);
+            }),
+            local_subcommand("masters", 2, |client, arguments, node| {
+                client.find_master(Question::Masters, arguments, node);
+            }),
             local_subcommand("sentinels", 3, Connection::sentinels),
             // Libraries refuse a replica whose `ROLE` is master, and Predis then fails its reads.
             local_subcommand("replicas", 3, |client, _, _| client.writer.array(0)),

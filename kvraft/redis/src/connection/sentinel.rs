@@ -18,13 +18,22 @@ const ABOUT_ITSELF: [&[u8]; 4] = [b"id", b"getname", b"setname", b"setinfo"];
 impl Connection {
     /// Answers a client that looks for its master, or lets it wait until one is chosen. Many
     /// libraries would take "no master" as final.
-    fn find_master(&mut self, question: Question, arguments: Arguments<'_>, node: &dyn NodeInfo) {
+    pub(crate) fn find_master(
+        &mut self,
+        question: Question,
+        arguments: Arguments<'_>,
+        node: &dyn NodeInfo,
+    ) {
         let shared = self.shared.clone();
         let mut sentinel = shared.sentinel.borrow_mut();
         sentinel.is_used = true;
         if let Some(name) = arguments.get(2) {
             if !sentinel.learn(name, self.user.is_some()) {
-                return question.refuse(&mut self.writer);
+                // Redis answers like this for a name that it doesn't know.
+                return match question {
+                    Question::Address => self.writer.null_array(),
+                    _ => self.writer.error("ERR No such master with that name"),
+                };
             }
             // At the other port, strangers could fill the list.
             if !self.is_at_sentinel_port {
@@ -40,21 +49,6 @@ impl Connection {
         } else {
             sentinel.answer(&question, &node.host().cluster(), &mut self.writer);
         }
-    }
-
-    /// `SENTINEL GET-MASTER-ADDR-BY-NAME name`
-    pub(crate) fn master_address(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
-        self.find_master(Question::Address, arguments, node);
-    }
-
-    /// `SENTINEL MASTER name`
-    pub(crate) fn master(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
-        self.find_master(Question::Master(arguments[2].into()), arguments, node);
-    }
-
-    /// `SENTINEL MASTERS`
-    pub(crate) fn masters(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
-        self.find_master(Question::Masters, arguments, node);
     }
 
     /// `SENTINEL SENTINELS name`

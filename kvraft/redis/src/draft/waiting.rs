@@ -6,7 +6,7 @@
 use super::db::{Db, Type};
 use super::reply::{Done, ensure};
 use super::words::float;
-use kvraft_resp::parse_integer;
+use crate::repeated::tokens;
 use labgob::Bytes;
 use std::time::Duration;
 
@@ -69,16 +69,13 @@ impl Wait {
         Self { put_back: Some(command), ..self }
     }
 
-    /// Returns whether the command takes elements out of the store.
-    pub fn can_put_back(&self) -> bool {
-        self.put_back.is_some()
-    }
-
     /// Returns the command that puts back the elements of a reply. `None` if the reply has none, or
     /// if the store still has them.
     pub fn put_back(&self, reply: &[u8]) -> Option<Vec<Bytes>> {
         let name = self.put_back?;
-        let values = strings_and_doubles(reply)?;
+        // The strings and the doubles of the reply, however they nest.
+        let values = tokens(reply).filter(|it| matches!(it.kind, b'$' | b','));
+        let values: Vec<Bytes> = values.map(|it| it.text.into()).collect();
         let (key, popped) = values.split_first()?;
         let mut words = vec![name.into(), key.clone()];
         if self.of == Type::SortedSet {
@@ -89,23 +86,4 @@ impl Wait {
         words.extend(popped.iter().rev().cloned());
         Some(words)
     }
-}
-
-/// Returns the bulk strings and the doubles of a RESP reply in their order, however they nest.
-fn strings_and_doubles(reply: &[u8]) -> Option<Vec<Bytes>> {
-    let mut values = Vec::new();
-    let mut rest = reply;
-    while let Some(line_end) = rest.iter().position(|byte| *byte == b'\n') {
-        match rest.split_off(..=line_end)? {
-            [b'$', length @ .., _, _] => {
-                // The null of RESP2 has the length -1.
-                let length = usize::try_from(parse_integer(length)?).ok()?;
-                values.push(rest.split_off(..length)?.into());
-            }
-            [b',', number @ .., _, _] => values.push(number.into()),
-            // The head of an array, or the line break after a string.
-            _ => {}
-        }
-    }
-    Some(values)
 }

@@ -6,6 +6,7 @@ use crate::glob::Pattern;
 use kvraft_resp::parse_integer;
 use labgob::Bytes;
 use std::ops::Range;
+use std::str::FromStr;
 
 /// The length of the longest name of a command or an option.
 const MAX_NAME: usize = 20;
@@ -42,6 +43,10 @@ pub fn has_flag(rest: &[Bytes], name: &str) -> Done<bool> {
         [word] if is(word, name) => Ok(true),
         _ => Err(SYNTAX_ERROR.into()),
     }
+}
+
+pub fn parse<T: FromStr>(word: &[u8]) -> Option<T> {
+    str::from_utf8(word).ok()?.parse().ok()
 }
 
 pub fn integer(word: &[u8]) -> Done<i64> {
@@ -87,7 +92,7 @@ pub fn all_if_zero(limit: usize) -> usize {
 /// Parses a number, which may be infinite. As in Redis, a number is invalid if only rounding makes
 /// it infinite or zero.
 pub fn float(word: &[u8]) -> Option<f64> {
-    let number: f64 = str::from_utf8(word).ok()?.parse().ok()?;
+    let number: f64 = parse(word)?;
     if number.is_nan() {
         return None;
     }
@@ -107,7 +112,7 @@ pub fn lenient_float(word: &[u8]) -> Option<f64> {
     if word.is_empty() {
         return Some(0.0);
     }
-    let number: f64 = str::from_utf8(word.trim_ascii_start()).ok()?.parse().ok()?;
+    let number: f64 = parse(word.trim_ascii_start())?;
     if number.is_nan() { None } else { Some(number) }
 }
 
@@ -129,10 +134,6 @@ pub fn places(first: i64, last: i64, len: usize) -> Range<usize> {
 pub struct Options<'a>(pub &'a [Bytes]);
 
 impl<'a> Options<'a> {
-    pub fn remaining(&self) -> &'a [Bytes] {
-        self.0
-    }
-
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -5,7 +5,7 @@ use super::Driver;
 use crate::connection::Connection;
 use crate::shared::Shared;
 use crate::users::Right;
-use kvraft_host::{ClusterView, HostInfo, NodeInfo, Protocol, Server};
+use kvraft_host::{ClusterView, Protocol, Server};
 use kvraft_resp::ErrorReply;
 use kvraft_store::Store;
 use labrpc::{Instant, NodeId};
@@ -37,8 +37,9 @@ impl SentinelPort {
             }
             Client(connection)
         };
-        let node = Node { server, me: NodeId::new(self.shared.sentinel.borrow().me), founders };
-        self.sockets.serve(now, connect, |client, input| client.answer(input, &node));
+        let me = NodeId::new(self.shared.sentinel.borrow().me);
+        let cluster = || ClusterView::new(server, me, founders);
+        self.sockets.serve(now, connect, |client, input| client.answer(input, &cluster()));
         self.shared.sentinel.borrow_mut().clients_at_port = self.sockets.clients();
         self.shared.select(None);
     }
@@ -66,10 +67,10 @@ impl SentinelPort {
 pub struct Client(Connection);
 
 impl Client {
-    fn answer(&mut self, input: &[u8], node: &Node<'_>) {
+    fn answer(&mut self, input: &[u8], cluster: &ClusterView) {
         let connection = &mut self.0;
         connection.receive(input);
-        let command = connection.next_command(node);
+        let command = connection.next_command(cluster);
         assert!(command.is_none(), "no command of the Sentinel port needs the store");
         connection.is_closing |=
             connection.parser.memory() > MAX_INPUT || !connection.accepts_commands();
@@ -95,33 +96,6 @@ impl SideClient for Client {
 
     fn output(&mut self) -> &mut Vec<u8> {
         self.0.output()
-    }
-}
-
-/// Shows the commands of this port nothing but the membership.
-struct Node<'a> {
-    server: &'a Server<Store>,
-    me: NodeId,
-    founders: &'a [String],
-}
-
-impl NodeInfo for Node<'_> {
-    fn info(&self, _: Option<&str>) -> String {
-        String::new()
-    }
-
-    fn writes(&self) -> Option<u64> {
-        None
-    }
-
-    fn host(&self) -> &dyn HostInfo {
-        self
-    }
-}
-
-impl HostInfo for Node<'_> {
-    fn cluster(&self) -> ClusterView {
-        ClusterView::new(self.server, self.me, self.founders)
     }
 }
 

@@ -36,7 +36,8 @@ impl Hub {
         self.disconnect_unserved(now, server);
         self.advance_waiters(now, server, environment);
         self.advance_feeds(now, server, router, shared);
-        self.advance_queries(now, servers, shared);
+        let queries = &mut self.audience.own.queries;
+        queries.advance(now, servers, shared, &mut self.operations, &mut self.notifier);
         self.kills.advance(cx, router, shared, &mut self.notifier);
         self.maybe_catch_up(now, applied);
         self.operations.start_new(server, cx, router, shared);
@@ -104,11 +105,6 @@ impl Hub {
             feed.advance(now, (store, archive), shared, operations, notifier);
         }
         archive.advance(now, store, server.leader().is_some(), operations);
-    }
-
-    fn advance_queries(&mut self, now: Instant, servers: usize, shared: &Shared) {
-        let Self { audience, operations, notifier, .. } = self;
-        audience.own.queries.advance(now, servers, shared, operations, notifier);
     }
 
     /// Begins a catch-up if a client needs one, or if the periodic check is due.

@@ -69,7 +69,7 @@ pub struct CatchUps {
     under_way: VecDeque<CatchUp>,
     last_id: u64,
     /// These wait for the next catch-up. One under way may have asked the leader before they came.
-    new_changes: Vec<SubscriptionChange>,
+    pub new_changes: Vec<SubscriptionChange>,
     next_check: Option<Instant>,
 }
 
@@ -95,10 +95,6 @@ impl CatchUps {
 
     pub fn has_room(&self) -> bool {
         self.under_way.len() < MAX_CATCH_UPS
-    }
-
-    pub fn add_change(&mut self, change: SubscriptionChange) {
-        self.new_changes.push(change);
     }
 
     pub fn has_new_changes(&self) -> bool {

@@ -12,6 +12,7 @@ use raft::Index;
 
 /// Without groups, a server has one of these, in the order of its log. With groups, each database
 /// has its own in a [feed](super::feeds), and the numbers of its messages stand for entries.
+#[derive(Default)]
 pub struct Channels {
     pub subscribers: Subscribers,
     pub backlog: PendingMessages,
@@ -22,12 +23,7 @@ pub struct Channels {
 impl Channels {
     /// Creates the channels of a feed, or with `None` those of the server's own log.
     pub fn new(feed: Option<u8>) -> Self {
-        Self {
-            subscribers: Subscribers::default(),
-            backlog: PendingMessages::default(),
-            queries: Queries::new(feed),
-            catch_ups: CatchUps::new(feed),
-        }
+        Self { queries: Queries::new(feed), catch_ups: CatchUps::new(feed), ..Self::default() }
     }
 
     /// Delivers messages and changes subscriptions, in the order of the log. Returns the waiters

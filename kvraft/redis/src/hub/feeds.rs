@@ -22,6 +22,7 @@ const GAP: &str = "the group of their database no longer has them";
 const LOSS: &str = "the group of their database was given up";
 const LAG: &str = "this server hasn't caught up with the group of their database for ten seconds";
 
+#[derive(Default)]
 pub struct Feed {
     database: u8,
     pub channels: Channels,
@@ -35,13 +36,7 @@ pub struct Feed {
 
 impl Feed {
     pub fn new(database: u8) -> Self {
-        Self {
-            database,
-            channels: Channels::new(Some(database)),
-            position: None,
-            is_fetching: false,
-            era: 0,
-        }
+        Self { database, channels: Channels::new(Some(database)), ..Self::default() }
     }
 
     fn has_clients(&self) -> bool {

@@ -18,7 +18,6 @@ use kvraft_store::{Command, Response, Store};
 use labgob::Bytes;
 use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem;
 use std::time::Duration;
 
 /// How long the gateway waits for a majority before it gives up.
@@ -200,7 +199,7 @@ pub struct Operations {
     /// The answers to visits, with their ids.
     answers: Vec<(u64, Option<Answer>)>,
     /// The guests that would begin a try.
-    trying_guests: Vec<WaiterId>,
+    pub trying_guests: Vec<WaiterId>,
 }
 
 impl Operations {
@@ -227,14 +226,6 @@ impl Operations {
         self.answers.push((visit, answer));
     }
 
-    pub fn add_trying_guest(&mut self, id: WaiterId) {
-        self.trying_guests.push(id);
-    }
-
-    pub fn take_trying_guests(&mut self) -> Vec<WaiterId> {
-        mem::take(&mut self.trying_guests)
-    }
-
     /// Returns how many operations of a kind are queued or under way.
     pub fn count(&self, kind: OperationKind) -> usize {
         let new = self.new.iter().filter(|it| it.kind == kind).count();
@@ -250,7 +241,8 @@ impl Operations {
         shared: &Shared,
     ) {
         for (visit, answer) in self.answers.drain(..) {
-            router.end_visit(server, cx.now, visit, answer.map(Answer::into_envelope));
+            let answer = answer.map(|it| Envelope::new(Envelope::VISIT, &it));
+            router.end_visit(server, cx.now, visit, answer);
         }
         for request in self.new.drain(..) {
             let gateway_session = server.open();

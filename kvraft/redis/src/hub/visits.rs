@@ -45,10 +45,6 @@ impl Question {
 }
 
 impl Answer {
-    pub fn into_envelope(self) -> Envelope {
-        Envelope::new(Envelope::VISIT, &self)
-    }
-
     /// Returns the answer in the result of a visit, if it has one.
     pub fn of(result: &OperationResult) -> Option<Self> {
         let Ok(Outcome::Done(response)) = result else { return None };

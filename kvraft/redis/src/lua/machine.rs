@@ -54,11 +54,7 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    pub fn new() -> Self {
-        Self::build().expect("the sandbox depends on no input")
-    }
-
-    fn build() -> mlua::Result<Self> {
+    pub fn new() -> mlua::Result<Self> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         let lender = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
         let state: Rc<State> = Rc::default();

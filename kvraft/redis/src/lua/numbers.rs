@@ -22,11 +22,6 @@ fn not_finite(number: f64) -> String {
     format!("{sign}{}", if number.is_nan() { "nan" } else { "inf" })
 }
 
-fn split_exponent(scientific: &str) -> Option<(&str, isize)> {
-    let (mantissa, exponent) = scientific.split_once('e')?;
-    Some((mantissa, exponent.parse().ok()?))
-}
-
 /// Formats a number without loss, in the notation that Redis chooses.
 pub(super) fn exact(number: f64) -> String {
     match number {
@@ -45,7 +40,8 @@ pub(super) fn rounded(number: f64, digits: usize) -> String {
         return truncate(number).to_string();
     }
     let scientific = format!("{number:.*e}", digits - 1);
-    let Some((mantissa, exponent)) = split_exponent(&scientific) else { return not_finite(number) };
+    let Some((mantissa, exponent)) = scientific.split_once('e') else { return not_finite(number) };
+    let exponent: isize = exponent.parse().expect("Rust has written it");
     if (-4..digits.cast_signed()).contains(&exponent) {
         scientific.parse().unwrap_or(number).to_string()
     } else {

@@ -203,10 +203,10 @@ impl<'a> Writer<'a> {
     fn collection(&mut self, table: &Table, depth: usize) -> NativeResult {
         let start = self.out.len();
         let (kind, count) = if let Value::Table(map) = table.raw_get("map")? {
-            let count = self.map_entries(&map, depth)?;
+            let count = self.entries(&map, true, depth)?;
             if self.is_resp3 { (b'%', count) } else { (b'*', 2 * count) }
         } else if let Value::Table(set) = table.raw_get("set")? {
-            let count = self.set_members(&set, depth)?;
+            let count = self.entries(&set, false, depth)?;
             if self.is_resp3 { (b'~', count) } else { (b'*', count) }
         } else {
             let mut count = 0;
@@ -223,24 +223,15 @@ impl<'a> Writer<'a> {
         self.call.spend(length)
     }
 
-    /// Writes the keys and values of a table, and returns the number of pairs.
-    fn map_entries(&mut self, table: &Table, depth: usize) -> NativeResult<usize> {
+    /// Writes the keys of a table, and for a map also its values. Returns the number of keys.
+    fn entries(&mut self, table: &Table, has_values: bool, depth: usize) -> NativeResult<usize> {
         let mut count = 0;
         for pair in table.pairs() {
             let (key, value) = pair?;
             self.value(&key, depth)?;
-            self.value(&value, depth)?;
-            count += 1;
-        }
-        Ok(count)
-    }
-
-    /// Writes the keys of a table, and returns their number.
-    fn set_members(&mut self, table: &Table, depth: usize) -> NativeResult<usize> {
-        let mut count = 0;
-        for pair in table.pairs::<Value, Value>() {
-            let (key, _) = pair?;
-            self.value(&key, depth)?;
+            if has_values {
+                self.value(&value, depth)?;
+            }
             count += 1;
         }
         Ok(count)

@@ -2,6 +2,7 @@
 
 use crate::batch::Once;
 use crate::connection::Connection;
+use crate::draft::words::parse;
 use crate::entry::Route;
 use kvraft_host::{NodeInfo, Protocol};
 use kvraft_resp::{Arguments, ErrorReply, parse_integer};
@@ -9,7 +10,6 @@ use kvraft_rsm::{Seq, SessionId};
 use kvraft_store::group::GroupId;
 use kvraft_store::internal::Pin;
 use kvraft_store::slots::SLOTS;
-use std::str::FromStr;
 
 const INVALID_PIN: &str = "ERR invalid pin: expected a group, a slot and its number, as ROUTES \
     shows them. Without groups, give the cluster_id of INFO, 0 and 0";
@@ -75,10 +75,6 @@ impl Connection {
         self.note_accepted(&command);
         Ok(())
     }
-}
-
-fn parse<T: FromStr>(word: &[u8]) -> Option<T> {
-    str::from_utf8(word).ok()?.parse().ok()
 }
 
 /// Reads a group or a cluster, a slot, and its number. Fails with the text of an error.

@@ -13,16 +13,6 @@ pub enum Question {
     Masters,
 }
 
-impl Question {
-    /// Answers as Redis does for a name that it doesn't know.
-    pub fn refuse(&self, writer: &mut Writer) {
-        match self {
-            Self::Address => writer.null_array(),
-            _ => writer.error("ERR No such master with that name"),
-        }
-    }
-}
-
 impl Sentinel {
     /// For a client that can't wait until a master is chosen, returns the leader, or else this
     /// server.

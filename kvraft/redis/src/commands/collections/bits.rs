@@ -20,9 +20,9 @@ pub const COMMANDS: &[Entry] = &[
         -2,
         "key [GET type offset | SET type offset value | INCRBY type offset increment | \
          OVERFLOW WRAP | SAT | FAIL] ...",
-        integers::read_and_write,
+        integers::bit_field,
     ),
-    read("bitfield_ro", -2, "key [GET type offset] ...", integers::read_only),
+    read("bitfield_ro", -2, "key [GET type offset] ...", integers::bit_field),
     read("getbit", 3, "key offset", integers::get_bit),
     read("bitcount", -2, "key [start end [BYTE | BIT]]", count),
     read("bitpos", -3, "key bit [start [end [BYTE | BIT]]]", position),

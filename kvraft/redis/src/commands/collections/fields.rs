@@ -82,7 +82,6 @@ pub struct Fields<'a> {
     /// The number of fields. A sorted set has as many other rows after them.
     pub len: usize,
     is_sorted: bool,
-    of: Type,
 }
 
 impl<'a> Fields<'a> {
@@ -90,11 +89,7 @@ impl<'a> Fields<'a> {
     pub fn of(db: &'a Db<'_>, key: &[u8], of: Type) -> Done<Self> {
         let (rows, is_sorted) = db.collection(key, of)?;
         let len = if of == Type::SortedSet { rows.len() / 2 } else { rows.len() };
-        Ok(Self { rows, len, is_sorted, of })
-    }
-
-    fn kind(self) -> u8 {
-        if self.is_sorted { sorted_kind(self.of) } else { unsorted_kind(self.of) }
+        Ok(Self { rows, len, is_sorted })
     }
 
     /// Searches for the row with this name.
@@ -244,7 +239,8 @@ pub fn remove(db: &mut Db<'_>, key: &Bytes, of: Type, names: &[Bytes]) -> Done<u
         db.work(name.len())?;
         let old = fields.find(name).range();
         removed += old.len();
-        db.consume(key, fields.kind(), old)?;
+        let kind = if fields.is_sorted { sorted_kind(of) } else { unsorted_kind(of) };
+        db.consume(key, kind, old)?;
     }
     Ok(removed)
 }

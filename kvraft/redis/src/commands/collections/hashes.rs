@@ -142,12 +142,7 @@ fn values(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 /// Does `HGETALL`.
 fn get_all(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let hash = Fields::of(db, &words[1], Hash)?;
-    out.map(hash.len);
-    for field in hash.iter() {
-        out.bulk(field.name)?;
-        out.bulk(field.value)?;
-    }
-    Ok(())
+    out.map(hash.len).each(hash.iter().flat_map(|field| [field.name, field.value]))
 }
 
 /// Does `HRANDFIELD`.
@@ -159,10 +154,5 @@ fn random_fields(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 /// Does `HSCAN`.
 fn scan(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let found = scanning::scan(db, words, out, Hash)?;
-    out.array(2 * found.len());
-    for field in found {
-        out.bulk(field.name)?;
-        out.bulk(field.value)?;
-    }
-    Ok(())
+    out.array(2 * found.len()).each(found.iter().flat_map(|field| [field.name, field.value]))
 }

@@ -5,6 +5,7 @@ use super::merge_sort::sort_by;
 use super::places::Direction::{Backward, Forward};
 use super::sorted_sets::layout::Scores;
 use crate::draft::db::{Db, Type};
+use crate::draft::lookup::Access;
 use crate::draft::reply::{Done, Limit, Out, ensure};
 use crate::draft::words::{Options, lenient_float};
 use crate::entry::{Entry, Movable, read, write};
@@ -25,25 +26,18 @@ pub const COMMANDS: &[Entry] = &[
         -2,
         "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] \
          [STORE destination]",
-        |db, words, out| sort(db, words, out, Store::Allowed),
+        |db, words, out| sort(db, words, out, Access::ReadWrite),
     )
     .movable_keys(Movable::Destination),
     read(
         "sort_ro",
         -2,
         "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]",
-        |db, words, out| sort(db, words, out, Store::Refused),
+        |db, words, out| sort(db, words, out, Access::ReadOnly),
     )
     .movable_keys(Movable::Patterns)
     .any_key(),
 ];
-
-/// Whether a command has the option `STORE`.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Store {
-    Allowed,
-    Refused,
-}
 
 /// The options of `SORT`.
 #[derive(Default)]
@@ -72,7 +66,7 @@ struct Weight<'a> {
 }
 
 impl<'a> Query<'a> {
-    fn parse(mut options: Options<'a>, store: Store) -> Done<Self> {
+    fn parse(mut options: Options<'a>, access: Access) -> Done<Self> {
         let mut query = Self::default();
         while let Some(name) = options.name() {
             match &*name {
@@ -80,7 +74,9 @@ impl<'a> Query<'a> {
                 b"desc" => query.is_descending = true,
                 b"alpha" => query.is_alpha = true,
                 b"limit" => query.limit = Some(options.two_integers()?),
-                b"store" if store == Store::Allowed => query.destination = Some(options.value()?),
+                b"store" if access == Access::ReadWrite => {
+                    query.destination = Some(options.value()?);
+                }
                 b"get" => query.get.push(options.value()?),
                 b"by" => {
                     let pattern = options.value()?;
@@ -187,9 +183,9 @@ fn look_up<'a>(db: &'a Db<'_>, pattern: &[u8], element: &'a [u8]) -> Done<Option
 }
 
 /// Does `SORT` and `SORT_RO`.
-fn sort(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, store: Store) -> Done {
+fn sort(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, access: Access) -> Done {
     let key = &words[1];
-    let mut query = Query::parse(Options(&words[2..]), store)?;
+    let mut query = Query::parse(Options(&words[2..]), access)?;
     // In Redis, what is stored or seen by a script doesn't depend on the order of a set.
     let needs_fixed_order = query.destination.is_some() || db.is_in_script();
     if query.keeps_order && needs_fixed_order && db.type_of(key) == Some(Type::Set) {

@@ -21,7 +21,6 @@ use crate::entry::{Entry, Movable, read, write};
 use crate::errors::wrong_arity;
 use labgob::Bytes;
 use layout::{Scored, Scores, decode_score, remove_ranks};
-use popping::End::{Max, Min};
 use ranges::By;
 
 pub const COMMANDS: &[Entry] = &[
@@ -37,15 +36,15 @@ pub const COMMANDS: &[Entry] = &[
     write("zremrangebylex", 4, "key min max", |db, words, out| {
         ranges::remove(db, words, out, By::Name)
     }),
-    write("zpopmin", -2, "key [count]", |db, words, out| popping::pop(db, words, out, Min)),
-    write("zpopmax", -2, "key [count]", |db, words, out| popping::pop(db, words, out, Max)),
+    write("zpopmin", -2, "key [count]", |db, words, out| popping::pop(db, words, out, Forward)),
+    write("zpopmax", -2, "key [count]", |db, words, out| popping::pop(db, words, out, Backward)),
     write("bzpopmin", -3, "key ... timeout", |db, words, out| {
-        popping::pop_first(db, words, out, Min)
+        popping::pop_first(db, words, out, Forward)
     })
     .keys(1, -2)
     .waits(popping::wait_to_pop_first),
     write("bzpopmax", -3, "key ... timeout", |db, words, out| {
-        popping::pop_first(db, words, out, Max)
+        popping::pop_first(db, words, out, Backward)
     })
     .keys(1, -2)
     .waits(popping::wait_to_pop_first),

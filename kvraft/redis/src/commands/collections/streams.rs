@@ -18,11 +18,7 @@ mod replies;
 mod trimming;
 
 use super::places::Direction::{Backward, Forward};
-use crate::draft::db::Db;
-use crate::draft::reply::{Done, Out};
-use crate::draft::words::is;
 use crate::entry::{Entry, Movable, read, subcommand, write};
-use labgob::Bytes;
 
 pub const COMMANDS: &[Entry] = &[
     write(
@@ -54,7 +50,7 @@ pub const COMMANDS: &[Entry] = &[
     .no_keys()
     .movable_keys(Movable::Streams)
     .waits(reading::wait),
-    write("xgroup", -2, GROUP_SYNTAX, manage_group).keys(2, 2).with(&[
+    write("xgroup", -2, groups::SYNTAX, groups::manage).keys(2, 2).with(&[
         subcommand("create", -5),
         subcommand("setid", -5),
         subcommand("destroy", 4),
@@ -77,29 +73,10 @@ pub const COMMANDS: &[Entry] = &[
         claiming::claim_idle,
     ),
     read("xpending", -3, "key group [[IDLE min-idle] start end count [consumer]]", pending::list),
-    read("xinfo", -2, INFO_SYNTAX, describe).keys(2, 2).with(&[
+    read("xinfo", -2, info::SYNTAX, info::describe).keys(2, 2).with(&[
         subcommand("stream", -3),
         subcommand("groups", 3),
         subcommand("consumers", 4),
         subcommand("help", 2),
     ]),
 ];
-
-const GROUP_SYNTAX: &str = "CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ...";
-const INFO_SYNTAX: &str = "STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group";
-
-/// Does `XGROUP`.
-fn manage_group(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    if is(&words[1], "help") {
-        return out.array(1).status(&format!("XGROUP {GROUP_SYNTAX}"));
-    }
-    groups::manage(db, words, out)
-}
-
-/// Does `XINFO`.
-fn describe(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    if is(&words[1], "help") {
-        return out.array(1).status(&format!("XINFO {INFO_SYNTAX}"));
-    }
-    info::describe(db, words, out)
-}

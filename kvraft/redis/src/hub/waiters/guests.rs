@@ -146,7 +146,7 @@ impl Waiters {
 
     /// Tells the guests that have begun a try to do that themselves.
     pub(super) fn send_back_guests(&mut self, now: Instant, operations: &mut Operations) {
-        for id in operations.take_trying_guests() {
+        for id in std::mem::take(&mut operations.trying_guests) {
             let Some(waiter) = self.all.get_mut(&id) else { continue };
             if let Some(Race { queue, .. }) = waiter.race.take() {
                 self.shares.on_won(queue, Duration::ZERO, now);

@@ -161,7 +161,7 @@ impl Waiters {
         if let Some(client) = waiter.client.take() {
             notifier.answer(&client, |writer| writer.error(error));
         }
-        let may_lose_element = waiter.once.is_none() && waiter.wait.can_put_back();
+        let may_lose_element = waiter.once.is_none() && waiter.wait.put_back.is_some();
         if may_repeat && may_lose_element {
             return Next::Repeat;
         }

@@ -56,7 +56,7 @@ impl Waiter {
         self.state = State::Trying;
         self.has_tried = true;
         if self.visit.is_some() {
-            return operations.add_trying_guest(self.id);
+            return operations.trying_guests.push(self.id);
         }
         let command = Command::Call(self.call.clone());
         operations.add(OperationKind::Try(self.id), Some(self.database), command, self.once);

@@ -5,7 +5,7 @@
 
 use crate::draft::db::Db;
 use crate::draft::reply::{Done, Out, ensure};
-use crate::draft::words::{Options, integer, lower};
+use crate::draft::words::{Options, integer, is, one_of};
 use crate::errors::{SYNTAX_ERROR, WRONG_TYPE};
 use kvraft_resp::parse_integer;
 use kvraft_store::internal::calls::Effect;
@@ -13,6 +13,7 @@ use labgob::Bytes;
 use std::ops::Range;
 
 const INVALID_OFFSET: &str = "ERR bit offset is not an integer or out of range";
+const INVALID_OVERFLOW: &str = "ERR Invalid OVERFLOW type specified";
 const INVALID_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is \
     not supported but i64 is.";
 
@@ -33,16 +34,8 @@ enum Overflow {
     Fail,
 }
 
-impl Overflow {
-    fn parse(word: &[u8]) -> Done<Self> {
-        match &*lower(word) {
-            b"wrap" => Ok(Self::Wrap),
-            b"sat" => Ok(Self::Saturate),
-            b"fail" => Ok(Self::Fail),
-            _ => Err("ERR Invalid OVERFLOW type specified".into()),
-        }
-    }
-}
+const OVERFLOWS: &[(&str, Overflow)] =
+    &[("wrap", Overflow::Wrap), ("sat", Overflow::Saturate), ("fail", Overflow::Fail)];
 
 /// Parses an offset that counts in units of `unit` bits. As in Redis, it must be below 2^32 bits.
 fn parse_offset(word: &[u8], unit: usize) -> Done<usize> {
@@ -178,7 +171,7 @@ impl Step {
                 b"get" => options.values(2)?,
                 b"set" | b"incrby" => options.values(3)?,
                 b"overflow" => {
-                    overflow = Overflow::parse(options.value()?)?;
+                    overflow = one_of(options.value()?, OVERFLOWS).map_err(|_| INVALID_OVERFLOW)?;
                     continue;
                 }
                 _ => return Err(SYNTAX_ERROR.into()),
@@ -214,7 +207,12 @@ impl Step {
     }
 }
 
-fn run_steps(db: &mut Db<'_>, key: &Bytes, out: &mut Out, steps: &[Step]) -> Done {
+/// Does `BITFIELD` and `BITFIELD_RO`.
+pub fn bit_field(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    let (key, steps) = (&words[1], Step::parse_all(Options(&words[2..]))?);
+    let only_gets = steps.iter().all(|step| matches!(step.action, Action::Get));
+    let may_write = is(&words[0], "bitfield");
+    ensure(only_gets || may_write, "ERR BITFIELD_RO only supports the GET subcommand")?;
     // A key of another type is an error even if there are no steps.
     length(db, key)?;
     out.array(steps.len());
@@ -222,18 +220,4 @@ fn run_steps(db: &mut Db<'_>, key: &Bytes, out: &mut Out, steps: &[Step]) -> Don
         out.maybe(step.run(db, key)?, Out::integer)?;
     }
     Ok(())
-}
-
-/// Does `BITFIELD`.
-pub fn read_and_write(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    let steps = Step::parse_all(Options(&words[2..]))?;
-    run_steps(db, &words[1], out, &steps)
-}
-
-/// Does `BITFIELD_RO`.
-pub fn read_only(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    let steps = Step::parse_all(Options(&words[2..]))?;
-    let only_gets = steps.iter().all(|step| matches!(step.action, Action::Get));
-    ensure(only_gets, "ERR BITFIELD_RO only supports the GET subcommand")?;
-    run_steps(db, &words[1], out, &steps)
 }

@@ -3,7 +3,7 @@
 use super::{Field, Fields, SMALL_ROWS, checksum};
 use crate::draft::db::{Db, Type};
 use crate::draft::reply::{Done, Out, ensure};
-use crate::draft::words::{Options, integer, pattern};
+use crate::draft::words::{Options, integer, parse, pattern};
 use crate::errors::SYNTAX_ERROR;
 use crate::glob::Pattern;
 use kvraft_store::MAX_COMMAND;
@@ -50,13 +50,9 @@ impl Query {
     }
 }
 
-fn parse_cursor(word: &[u8]) -> Option<u64> {
-    str::from_utf8(word).ok()?.parse().ok()
-}
-
 /// Begins the reply with the next cursor. Returns the matching fields, which the caller writes.
 pub fn scan<'a>(db: &'a Db<'_>, words: &[Bytes], out: &mut Out, of: Type) -> Done<Vec<Field<'a>>> {
-    let cursor = parse_cursor(&words[2]).ok_or("ERR invalid cursor")?;
+    let cursor = parse::<u64>(&words[2]).ok_or("ERR invalid cursor")?;
     let fields = Fields::of(db, &words[1], of)?;
     // Redis doesn't check the options if the key is missing.
     let options = if fields.len == 0 { &[] } else { &words[3..] };

@@ -13,25 +13,10 @@ use labgob::Bytes;
 use std::collections::BTreeMap;
 
 /// How the scores of a member in several sets become one.
-#[derive(Clone, Copy)]
-enum Aggregate {
-    Sum,
-    Min,
-    Max,
-}
+type Aggregate = fn(f64, f64) -> f64;
 
-const AGGREGATES: &[(&str, Aggregate)] =
-    &[("sum", Aggregate::Sum), ("min", Aggregate::Min), ("max", Aggregate::Max)];
-
-impl Aggregate {
-    fn apply(self, total: f64, score: f64) -> f64 {
-        match self {
-            Self::Sum => zero_if_nan(total + score),
-            Self::Min => total.min(score),
-            Self::Max => total.max(score),
-        }
-    }
-}
+const SUM: Aggregate = |total, score| zero_if_nan(total + score);
+const AGGREGATES: &[(&str, Aggregate)] = &[("sum", SUM), ("min", f64::min), ("max", f64::max)];
 
 /// Redis counts `inf - inf` and `0 * inf` as 0.
 fn zero_if_nan(number: f64) -> f64 {
@@ -75,7 +60,7 @@ impl<'a> Combination<'a> {
         };
         let sets = read_sets(db, &words[0], &mut options)?;
         let mut weights = vec![1.0; sets.len()];
-        let mut aggregate = Aggregate::Sum;
+        let mut aggregate = SUM;
         let mut with_scores = false;
         let merges_scores = operation != Operation::Difference;
         while let Some(name) = options.name() {
@@ -130,7 +115,7 @@ impl<'a> Combination<'a> {
         }
         totals
             .entry(field.name)
-            .and_modify(|total| *total = self.aggregate.apply(*total, score))
+            .and_modify(|total| *total = (self.aggregate)(*total, score))
             .or_insert(zero_if_nan(score));
     }
 }

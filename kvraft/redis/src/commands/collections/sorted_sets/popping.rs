@@ -13,13 +13,8 @@ use crate::draft::words::{MultiPop, pop_count};
 use crate::errors::SYNTAX_ERROR;
 use labgob::Bytes;
 
-#[derive(Clone, Copy)]
-pub enum End {
-    Min,
-    Max,
-}
-
-const ENDS: &[(&str, End)] = &[("min", End::Min), ("max", End::Max)];
+/// The direction in which a pop at each end goes.
+const ENDS: &[(&str, Direction)] = &[("min", Direction::Forward), ("max", Direction::Backward)];
 
 /// How a reply contains members and their scores.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,14 +26,17 @@ enum Shape {
 }
 
 /// Pops up to `count` members, and writes them into an array that the caller has begun.
-fn take(db: &mut Db<'_>, key: &Bytes, out: &mut Out, end: End, count: usize, shape: Shape) -> Done {
-    let direction = match end {
-        End::Min => Direction::Forward,
-        End::Max => Direction::Backward,
-    };
+fn take(
+    db: &mut Db<'_>,
+    key: &Bytes,
+    out: &mut Out,
+    way: Direction,
+    count: usize,
+    shape: Shape,
+) -> Done {
     let set = Scores::of(db, key)?;
-    let ranks = direction.first(0..set.len(), count);
-    for Scored { member, score } in set.range(ranks.clone(), direction) {
+    let ranks = way.first(0..set.len(), count);
+    for Scored { member, score } in set.range(ranks.clone(), way) {
         if shape == Shape::Nested {
             out.array(2);
         }
@@ -49,27 +47,27 @@ fn take(db: &mut Db<'_>, key: &Bytes, out: &mut Out, end: End, count: usize, sha
 }
 
 /// Does `ZPOPMIN` and `ZPOPMAX`.
-pub fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
+pub fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, way: Direction) -> Done {
     ensure(words.len() <= 3, SYNTAX_ERROR)?;
     let key = &words[1];
     let wanted = pop_count(words.get(2))?;
     let count = wanted.unwrap_or(1).min(Scores::of(db, key)?.len());
     if out.is_resp3() && wanted.is_some() {
         out.array(count);
-        take(db, key, out, end, count, Shape::Nested)
+        take(db, key, out, way, count, Shape::Nested)
     } else {
         out.array(2 * count);
-        take(db, key, out, end, count, Shape::Flat)
+        take(db, key, out, way, count, Shape::Flat)
     }
 }
 
 /// Does `BZPOPMIN` and `BZPOPMAX`, which pop from the first of their keys that exists.
-pub fn pop_first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
+pub fn pop_first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, way: Direction) -> Done {
     let (keys, seconds) = keys_and_timeout(words);
     timeout(seconds)?;
     let Some(key) = db.first_filled(keys, SortedSet)? else { return out.null_array() };
     out.array(3).bulk(key)?;
-    take(db, key, out, end, 1, Shape::Flat)
+    take(db, key, out, way, 1, Shape::Flat)
 }
 
 /// Returns what `BZPOPMIN` and `BZPOPMAX` wait for.
@@ -96,7 +94,7 @@ pub fn wait_to_pop_many(words: &[Bytes]) -> Option<Wait> {
     Some(Wait::new(pop.keys, &words[1], SortedSet)?.undone_by("zadd"))
 }
 
-fn take_many(db: &mut Db<'_>, out: &mut Out, pop: &MultiPop<'_, End>) -> Done {
+fn take_many(db: &mut Db<'_>, out: &mut Out, pop: &MultiPop<'_, Direction>) -> Done {
     let Some(key) = db.first_filled(pop.keys, SortedSet)? else { return out.null_array() };
     let count = pop.count.min(Scores::of(db, key)?.len());
     out.array(2).bulk(key)?;

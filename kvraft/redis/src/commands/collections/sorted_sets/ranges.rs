@@ -38,20 +38,10 @@ enum Side {
     After,
 }
 
-impl Side {
-    fn opposite(self) -> Self {
-        match self {
-            Self::Before => Self::After,
-            Self::After => Self::Before,
-        }
-    }
-}
-
 impl<'a> Cut<'a> {
     /// Parses a score or a name. `inclusive` is the side on which a cut keeps its value inside the
     /// range. A bound that begins with `(` excludes its value.
-    fn parse(word: &'a [u8], by: By, inclusive: Side) -> Done<Self> {
-        let exclusive = inclusive.opposite();
+    fn parse(word: &'a [u8], by: By, inclusive: Side, exclusive: Side) -> Done<Self> {
         if by == By::Score {
             let (side, text) = match word {
                 [b'(', text @ ..] => (exclusive, text),
@@ -100,8 +90,8 @@ fn find_ranks<'a>(
         Forward => (&words[1], &words[2]),
         Backward => (&words[2], &words[1]),
     };
-    let min = Cut::parse(min, by, Side::Before)?;
-    let max = Cut::parse(max, by, Side::After)?;
+    let min = Cut::parse(min, by, Side::Before, Side::After)?;
+    let max = Cut::parse(max, by, Side::After, Side::Before)?;
     let set = Scores::of(db, key)?;
     let start = min.rank_in(set);
     let end = max.rank_in(set).max(start);

@@ -38,7 +38,7 @@ impl<'a> Addition<'a> {
             }
         }
         trim.check_limit()?;
-        let rest = options.remaining();
+        let rest = options.0;
         let has_pairs = !rest.is_empty() && rest.len().is_multiple_of(2);
         match id {
             Some(id) if has_pairs => Ok(Self { trim, creates_stream, id, words: rest }),

@@ -9,6 +9,8 @@ use crate::draft::reply::{Done, Out, ensure};
 use crate::draft::words::{Options, integer, is, lower};
 use labgob::Bytes;
 
+pub const SYNTAX: &str = "CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ...";
+
 const NO_STREAM: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE \
     you may want to use the MKSTREAM option to create an empty stream automatically.";
 
@@ -39,6 +41,7 @@ pub fn manage(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
         b"destroy" => destroy(db, words, out),
         b"createconsumer" => create_consumer(db, words, out),
         b"delconsumer" => delete_consumer(db, words, out),
+        b"help" => out.array(1).status(&format!("XGROUP {SYNTAX}")),
         _ => Err(bad_subcommand(words)),
     }
 }

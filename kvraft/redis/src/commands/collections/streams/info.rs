@@ -11,13 +11,18 @@ use crate::draft::words::{all_if_zero, integer, is, lower};
 use crate::errors::NO_SUCH_KEY;
 use labgob::Bytes;
 
+pub const SYNTAX: &str = "STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group";
+
 /// How many elements of each long list `FULL` shows, unless `COUNT` says otherwise.
 const DEFAULT_COUNT: usize = 10;
 /// What Redis shows as the time of a consumer that has never got an entry.
 const NEVER: i64 = -1;
 
 /// Does `XINFO subcommand key ...`.
-pub fn describe(db: &Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub fn describe(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    if is(&words[1], "help") {
+        return out.array(1).status(&format!("XINFO {SYNTAX}"));
+    }
     let key = &words[2];
     let stream = Stream::of(db, key)?;
     ensure(stream.exists(), NO_SUCH_KEY)?;

@@ -41,7 +41,7 @@ pub fn list(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let count = integer(&range[2])?.max(0) as usize;
     let first = Id::parse_first(&range[0])?;
     let last = Id::parse_last(&range[1])?;
-    let consumer = options.remaining().first().map(|name| &name[..]);
+    let consumer = options.0.first().map(|name| &name[..]);
 
     let stream = stream_with_group(db, key, group)?;
     let now_ms = db.now_ms();

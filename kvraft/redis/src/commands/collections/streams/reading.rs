@@ -90,7 +90,7 @@ impl<'a> Query<'a> {
                 _ => return Err(SYNTAX_ERROR.into()),
             }
         }
-        let rest = options.remaining();
+        let rest = options.0;
         if !rest.len().is_multiple_of(2) {
             return Err(if needs_group {
                 unbalanced("xreadgroup", '>')

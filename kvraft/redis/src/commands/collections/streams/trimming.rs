@@ -41,8 +41,8 @@ pub struct Trim {
 impl Trim {
     /// Reads the next option, if it is about trimming and has a value. Returns whether it was.
     pub fn read_option(&mut self, options: &mut Options<'_>) -> Done<bool> {
-        let [name, _, ..] = options.remaining() else { return Ok(false) };
-        let mut values = Options(&options.remaining()[1..]);
+        let [name, _, ..] = options.0 else { return Ok(false) };
+        let mut values = Options(&options.0[1..]);
         match &*lower(name) {
             b"maxlen" => {
                 let word = self.read_threshold(&mut values)?;
