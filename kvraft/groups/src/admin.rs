@@ -295,12 +295,6 @@ impl<T: Transport> Admin<T> {
         Ok(plan)
     }
 
-    /// Makes the next plan, if the groups have room for it.
-    async fn change_if_it_fits(&mut self, now: &Overview, plan: Plan) -> Result<Plan, Error> {
-        self.check_free_space(now, &plan).await?;
-        self.change(&now.plan, plan).await
-    }
-
     /// Returns the overview of a store that must have groups.
     async fn expect_groups(&mut self, servers: &[String]) -> Result<Overview, Error> {
         let overview = self.overview(servers).await.map_err(Error::unavailable)?;

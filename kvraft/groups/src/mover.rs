@@ -60,7 +60,7 @@ use kvraft_store::internal::copy::drop_unwanted_copy;
 use labrpc::{Context, Instant};
 use lane::{Lane, PAUSE, Step};
 use litemap::LiteMap;
-use own::Own;
+use own::{Own, Run};
 use pace::{Pace, RequestCounter};
 use raft::Consensus;
 use std::collections::BTreeSet;
@@ -272,8 +272,9 @@ impl Mover {
         view: &mut View,
     ) -> Option<Work> {
         let own = Own::of(store);
-        if let Step::Forget(run) = step {
-            return Some(slots::forget(store, run));
+        if let Step::Forget(Run { slots, number }) = step {
+            // The receiver has committed all keys.
+            return Some(Work::at_home(store, GroupOp::Forget { slots, number }));
         }
         if own.is_back() {
             return None;

@@ -25,6 +25,7 @@ use std::time::Duration;
 /// How long a command waits before it looks again for the owner of its slot.
 const PAUSE: Duration = Duration::from_millis(20);
 
+#[derive(Default)]
 pub(super) struct Router {
     /// The client id of the first session. The others have the next ids.
     first_id: u64,
@@ -87,13 +88,7 @@ struct Part {
 
 impl Router {
     pub fn new(random: u64) -> Self {
-        Self {
-            first_id: random,
-            passes: Vec::new(),
-            jobs: BTreeMap::new(),
-            due: BTreeSet::new(),
-            unanswered: BTreeMap::new(),
-        }
+        Self { first_id: random, ..Self::default() }
     }
 
     pub fn start(

@@ -69,21 +69,21 @@ impl<T: Transport> Admin<T> {
         }
     }
 
-    /// Checks that each group has room for what `plan` adds to the present one. Groups that don't
-    /// answer count as empty, and aren't checked.
-    pub(super) async fn check_free_space(
+    /// Changes the plan if each group has room for what `plan` adds to the present one. Groups that
+    /// don't answer count as empty, and aren't checked.
+    pub(super) async fn change_if_it_fits(
         &mut self,
         now: &Overview,
-        plan: &Plan,
-    ) -> Result<(), Error> {
-        if plan.wishes == now.plan.wishes {
-            return Ok(());
+        plan: Plan,
+    ) -> Result<Plan, Error> {
+        if plan.wishes != now.plan.wishes {
+            let sizes = self.sizes_of_store(now).await;
+            self.check_growth(now, &plan, &sizes).await?;
         }
-        let sizes = self.sizes_of_store(now).await;
-        self.check_growth(now, plan, &sizes).await
+        self.change(&now.plan, plan).await
     }
 
-    /// Places the databases of a plan by size, and then [checks the room](Self::check_free_space).
+    /// Places the databases of a plan by size, and then [checks the room](Self::check_growth).
     pub(super) async fn fit(&mut self, now: &Overview, mut plan: Plan) -> Result<Plan, Error> {
         if plan.wishes != now.plan.wishes {
             let sizes = self.sizes_of_store(now).await;

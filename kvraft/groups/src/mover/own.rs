@@ -29,12 +29,6 @@ struct Sighting {
     heir: GroupId,
 }
 
-impl Sighting {
-    fn is_later_than(self, other: Self) -> bool {
-        (self.number, self.is_owned) > (other.number, other.is_owned)
-    }
-}
-
 /// The state of this leader's replica.
 #[derive(Clone, Copy)]
 pub struct Own<'a> {
@@ -170,7 +164,9 @@ impl<'a> Own<'a> {
                 let is_owned = plan.group(it.group).is_some();
                 let found = Sighting { number: it.place.number, is_owned, heir: id };
                 latest.update(slots, |old| {
-                    old.is_none_or(|old| found.is_later_than(old)).then_some(Some(found))
+                    let is_later =
+                        |old: Sighting| (found.number, is_owned) > (old.number, old.is_owned);
+                    old.is_none_or(is_later).then_some(Some(found))
                 });
             }
         }

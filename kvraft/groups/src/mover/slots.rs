@@ -63,11 +63,6 @@ pub(super) fn ask(store: &Store, to: GroupId, run: Run, more_bytes: usize) -> Wo
     Work { step: Step::Ask(run), group: to, op }
 }
 
-/// Ends a move whose receiver has committed all keys.
-pub(super) fn forget(store: &Store, run: Run) -> Work {
-    Work::at_home(store, GroupOp::Forget { slots: run.slots, number: run.number })
-}
-
 /// Returns the size of the keys in some slots, without their databases.
 fn size_of_keys(store: &Store, slots: &Range<Slot>) -> usize {
     store.values().slot_sizes(slots).map(|(_, size)| size).sum()
