@@ -2,7 +2,7 @@
 
 use crate::group::{self, GroupOp, Stage, UNANSWERED};
 use crate::snapshot::FirstPart;
-use crate::values::ResponseBudget;
+use crate::values::{DATABASE_MARK, ResponseBudget};
 use crate::{Command, Failure, Response, Store, Values, hooks, large};
 use kvraft_rsm::internal::Hooks;
 use kvraft_rsm::{Outcome, Service, Sessions, Stamp};
@@ -188,12 +188,15 @@ impl Service for Store {
     }
 
     fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
-        self.save_later_part(min_bytes)
+        self.values.next_part(min_bytes).or_else(|| self.databases.next_part(min_bytes))
     }
 
     fn load_part(&mut self, part: &[u8], is_first: bool) -> Result<(), labgob::Error> {
         if !is_first {
-            return self.load_later_part(part);
+            return match part.strip_prefix(&DATABASE_MARK) {
+                Some(rest) => self.databases.load_part(rest),
+                None => self.values.load_part(part),
+            };
         }
         FirstPart::decode(part)?.load_into(self);
         Ok(())

@@ -10,7 +10,7 @@
 //! | | the [`Sessions`] | always |
 //! | | the [`Head`] of database 0 | if it is [in use](crate::Values::head), or a stage follows |
 //! | | the [`Stage`] | unless it is [`Stage::Alone`] |
-//! | later part | [`DATABASE_MARK`], and a number | for a database above 0 |
+//! | later part | `DATABASE_MARK`, and a number | for a database above 0 |
 //! | | [some keys](crate::Values::next_part) | always |
 //! | whole, plain | the keys and values, and the sessions | always |
 //! | | the head, and the deadlines of all keys | if the head is in use |
@@ -22,7 +22,7 @@
 
 use crate::databases::Heads;
 use crate::group::Stage;
-use crate::values::{DATABASE_MARK, Head};
+use crate::values::Head;
 use crate::{MAX_PAGE, Response, Store};
 use kvraft_rsm::{Service, Sessions};
 use labgob::Bytes;
@@ -127,17 +127,6 @@ impl Store {
 }
 
 impl Store {
-    pub(super) fn save_later_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
-        self.values.next_part(min_bytes).or_else(|| self.databases.next_part(min_bytes))
-    }
-
-    pub(super) fn load_later_part(&mut self, part: &[u8]) -> Result<(), labgob::Error> {
-        match part.strip_prefix(&DATABASE_MARK) {
-            Some(rest) => self.databases.load_part(rest),
-            None => self.values.load_part(part),
-        }
-    }
-
     pub(super) fn save_whole(&self) -> Vec<u8> {
         let has_only_strings = self.values.collections() == 0 && self.values.long_strings == 0;
         if !has_only_strings || !self.databases.is_empty() || self.has_whole_layout() {

@@ -182,7 +182,9 @@ impl Values {
         }
         values.long_strings = map.values().filter(|it| it.is_long_string()).count();
         values.collections = map.values().filter(|it| it.is_collection()).count();
-        values.map = KeyMap::from(map);
+        for (key, value) in map {
+            values.map.insert(key, value);
+        }
         if self.policy != Policy::NoEviction {
             values.set_policy(self.policy);
         }

@@ -14,7 +14,7 @@ use super::{GroupId, GroupOp, Membership, Refusal, Stage};
 use crate::Store;
 use crate::handover::Phase;
 use crate::slots::{Slot, slot_of_database};
-use crate::values::{Backlog, Change, MAX_BACKLOG};
+use crate::values::{Backlog, MAX_BACKLOG};
 use kvraft_rsm::Stamp;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -139,7 +139,8 @@ impl Outgoing {
             let is_late = values.backlog.as_deref().is_some_and(Backlog::has_walked);
             self.parcel.changes = values.take_changes(queued, walked);
             if is_late {
-                self.late_bytes += self.parcel.changes.iter().map(Change::size).sum::<usize>();
+                self.late_bytes +=
+                    self.parcel.changes.iter().map(|it| it.effect.size()).sum::<usize>();
             }
             self.max_size = self.max_size.max(values.size());
             // The walk never ends if clients keep renaming a large collection.
@@ -213,8 +214,7 @@ impl Store {
         self.databases.extras_mut(database).incoming = Some(incoming);
         let values = self.database_for_write(database);
         if parcel.changes.iter().try_for_each(|it| values.receive(it)).is_err() {
-            values.reset();
-            self.databases.extras_mut(database).incoming = None;
+            self.drop_database(database);
             return Err(Refusal::because("a key of the parcel can't be stored"));
         }
 

@@ -6,13 +6,7 @@ use serde::{Deserialize, Serialize};
 /// What the receiver of a database does to its copy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Change {
-    pub(super) effect: Effect,
+    pub effect: Effect,
     /// When the key expires afterwards, on the database's own clock.
     pub(super) deadline: Option<u64>,
-}
-
-impl Change {
-    pub fn size(&self) -> usize {
-        self.effect.size()
-    }
 }

@@ -144,9 +144,7 @@ impl Values {
         after: Option<&'a [u8]>,
     ) -> impl Iterator<Item = &'a Bytes> + use<'a> {
         let first = after.map(slot_of);
-        let end = slots.end;
-        let slots = slots.start.max(first.unwrap_or(0)).min(end)..end;
-        let slots = self.index.iter().flat_map(move |index| index.slots.range(slots.clone()));
+        let slots = self.slots(&(slots.start.max(first.unwrap_or(0))..slots.end));
         let now = self.deadlines.now();
         slots.flat_map(move |(slot, keys)| {
             let after = if first == Some(*slot) { after } else { None };

@@ -18,8 +18,8 @@ use serde::{Serialize, Serializer};
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::mem;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
-use std::{fmt, mem};
 use uses::{Locked, Uses};
 
 pub(super) use uses::LeastRecentlyUsed;
@@ -320,27 +320,11 @@ impl<V> Default for KeyMap<V> {
     }
 }
 
-impl<V> From<BTreeMap<Bytes, V>> for KeyMap<V> {
-    fn from(entries: BTreeMap<Bytes, V>) -> Self {
-        let mut map = Self::default();
-        for (key, value) in entries {
-            map.insert(key, value);
-        }
-        map
-    }
-}
-
 /// Where leaves begin depends on the order of the changes, so it doesn't count. Nor do uses.
 impl<V: PartialEq> PartialEq for KeyMap<V> {
     fn eq(&self, other: &Self) -> bool {
         let deadlines = self.entries().map(Entry::deadline);
         self.iter().eq(other.iter()) && deadlines.eq(other.entries().map(Entry::deadline))
-    }
-}
-
-impl<V: fmt::Debug> fmt::Debug for KeyMap<V> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_map().entries(self.iter()).finish()
     }
 }
 
