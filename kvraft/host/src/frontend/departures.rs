@@ -256,7 +256,10 @@ impl<C, D> GatewayFrontend<C, D> {
                 }
                 // The runtime then asks again whether to read from the connection, or to close it.
                 self.with_output.push(number);
-            } else if watch.hangup == Some(Hangup::Reset) && !client.connection.wants_input() {
+            } else if watch.hangup == Some(Hangup::Reset)
+                && client.started.is_none()
+                && !client.connection.wants_input()
+            {
                 // Otherwise unread input would hide the end from a request that waits for ever.
                 client.connection.end_input();
                 self.with_output.push(number);
