@@ -45,8 +45,10 @@ impl Connection {
         }
         let start = match words.get(0).and_then(table::find).map(|it| it.name) {
             // They store nothing, so only the limit on commands applies.
-            Some("echo" | "ping" | "command" | "info" | "pubsub") => return Ok(()),
-            Some("unsubscribe" | "punsubscribe" | "sunsubscribe") => return Ok(()),
+            Some(
+                "echo" | "ping" | "command" | "info" | "pubsub" | "unsubscribe" | "punsubscribe"
+                | "sunsubscribe",
+            ) => return Ok(()),
             Some("once") => 3,
             Some("onceat") => 6,
             _ => 0,
