@@ -197,7 +197,7 @@ fn probe(server: &str, access: &Access, database: u8, length: usize) -> Result<(
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_types, reason = "the server is real")]
+#[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the server is real")]
 mod tests {
     use super::*;
     use std::io::{BufRead, BufReader, Write};
