@@ -20,6 +20,7 @@ mod wires;
 
 pub use clerks::events::CLERK_EVENTS;
 pub use scale::count_puts;
+pub use sockets::BOUND;
 pub use wires::OCCUPIED_LINK;
 
 use crate::case::{Case, HANG, Pipeline};

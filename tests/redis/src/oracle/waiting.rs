@@ -3,7 +3,7 @@
 use super::refusals::WRONG;
 use super::{Facts, Op, SPLIT};
 use crate::case::HANG;
-use crate::cluster::OCCUPIED_LINK;
+use crate::cluster::{BOUND, OCCUPIED_LINK};
 use crate::excuses::Excuse;
 use crate::history::{Conversation, Failure, Request};
 use crate::model::{Action, ORPHANED, Spec, Step, messages};
@@ -39,8 +39,12 @@ pub(super) fn may_close(facts: &Facts<'_>, conversation: &Conversation, at: usiz
     let may_miss_message = has_slow_move || facts.has_note(OCCUPIED_LINK);
     let is_subscriber = conversation.requests[..=at].iter().any(Request::is_for_subscribers);
     let waits = rest[0].timeout().is_some();
+    // A late client gets the answer to its subscription, but starts nothing more.
+    let is_late =
+        |it: &Request| it.answer.as_ref().is_some_and(|answer| answer.at >= it.sent + BOUND);
+    let has_waited = earlier.last().is_some_and(|it| it.is_for_subscribers() && is_late(it));
     earlier.last().is_some_and(|it| it.answer.is_none())
-        || facts.excuses(Excuse::HalfClosed, waits && conversation.is_half_closed)
+        || facts.excuses(Excuse::HalfClosed, (waits || has_waited) && conversation.is_half_closed)
         || facts.excuses(Excuse::Lagging, (waits || is_subscriber) && may_lag)
         || facts.excuses(Excuse::SlowMessages, is_subscriber && may_miss_message)
 }

@@ -143,6 +143,14 @@ fn without_a_stall_all_commands_before_the_end_of_a_connection_run() {
 }
 
 #[test]
+fn a_subscription_that_was_given_up_during_a_script_ends_its_pipeline() {
+    for (case, server) in at_each_server(2_000) {
+        let (case, pipeline) = (case.at(500, 2, SLOW_WRITE), "HELLO 3;SUBSCRIBE c;SET {a}0 open");
+        changes_nothing(sends(case, 600, server, pipeline, &json!({"half_close_after_ms": 10})));
+    }
+}
+
+#[test]
 fn neither_a_slow_read_nor_the_poll_of_an_idle_worker_is_started() {
     for (case, server) in at_each_server(2_000) {
         let case = case.at(400, 2, "RPUSH {a}r next").at(500, 2, SLOW_WRITE);
