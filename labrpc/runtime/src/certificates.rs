@@ -1,7 +1,6 @@
 //! Makes the certificates of a cluster.
 
 use crate::folder_lock::FolderLock;
-use crate::journal::rename_durably;
 use crate::lookup::plain_host;
 use crate::tls::{ANY_SERVER, AUTHORITY, Certificates, file_names, server_name};
 use rcgen::{
@@ -99,7 +98,7 @@ fn write_all(folder: &Path, files: &[(String, String, u32)]) -> Result<(), Strin
         }
         write(&path, text, *mode).map_err(failed)?;
     }
-    rename_durably(&unfinished, &authority).map_err(failed)
+    fs::rename(&unfinished, &authority).map_err(failed)
 }
 
 fn parameters(names: &[String], own_name: &str) -> Result<CertificateParams, rcgen::Error> {

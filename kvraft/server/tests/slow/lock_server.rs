@@ -96,13 +96,14 @@ fn metrics_of_the_guide() -> Vec<String> {
     // Only the key/value store has a limit for its data, and groups. Only a `Machine` is compared.
     let ends = ["_data_bytes", "_group", "_groups", "_slots", "_differing_servers"];
     // These appear only with a change of the membership, after a backup, and while a server
-    // catches up. Users and databases exist only in the store.
+    // catches up. Users, databases and Sentinel ports exist only in the store.
     let passing = [
         "kvraft_learner",
         "kvraft_backup_",
         "kvraft_catch_up_",
         "kvraft_users_",
         "kvraft_database_",
+        "kvraft_sentinel_",
     ];
     let is_passing = |name: &str| passing.iter().any(|start| name.starts_with(start));
     names.filter(|name| !ends.iter().any(|end| name.ends_with(end)) && !is_passing(name)).collect()
