@@ -270,7 +270,7 @@ impl StoreAdmin {
     fn find_store(&self, admin: &mut Admin) -> Result<Survey, Error> {
         let Some(plan) = self.known().clone() else {
             one_store::check(&admin.transport.operator, &self.servers).map_err(invalid)?;
-            let advice = self.operator.words("", ". Name servers of the store with --cluster");
+            let advice = self.operator.words("", ". Name servers of the store with --store");
             let survey = links::survey(admin, &self.servers);
             return survey.map_err(|why| Error::new(why.kind().clone(), format!("{why}{advice}")));
         };

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 /// The store that a command changes.
 #[derive(clap::Args)]
+#[command(mut_arg("cluster", |it| it.long("store").visible_alias(None).visible_alias("cluster")))]
 #[command(mut_arg("wait_time", |it| it.long("timeout").visible_alias(None)))]
 pub struct Store {
     #[command(flatten)]
