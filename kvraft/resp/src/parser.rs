@@ -381,6 +381,10 @@ pub fn awaited_argument(parser: &Parser) -> Option<(Arguments<'_>, usize)> {
 /// length of the line. Returns only `None` if the line is incomplete, and an error if it is too
 /// long.
 fn parse_length(line: &[u8]) -> Result<Option<(Option<i64>, usize)>, ()> {
+    // Most lengths have one digit, for which the search and the general parser cost far more.
+    if let [b'*' | b'$', digit @ b'0'..=b'9', b'\r', _, ..] = line {
+        return Ok(Some((Some(i64::from(digit - b'0')), 4)));
+    }
     match line.iter().take(MAX_LENGTH_LINE).position(|&byte| byte == b'\r') {
         Some(end) if end + 1 < line.len() => Ok(Some((parse_integer(&line[1..end]), end + 2))),
         None if line.len() >= MAX_LENGTH_LINE => Err(()),
