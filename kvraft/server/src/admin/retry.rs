@@ -53,7 +53,10 @@ impl Retry {
     /// Shows a reason to wait, with the timeout.
     pub fn show(&self, why: &str) {
         self.began.get_or_init(Instant::now);
-        let Some(warn) = self.warn.filter(|_| !self.timeout.is_zero()) else { return };
+        let Some(warn) = self.warn else { return };
+        if self.timeout.is_zero() {
+            return;
+        }
         let line = format!("kvraft: waits up to {:?}: {why}", self.timeout);
         let mut shown = SHOWN.lock().unwrap_or_else(PoisonError::into_inner);
         shown.retain(|_, at| at.elapsed() < REMINDER);

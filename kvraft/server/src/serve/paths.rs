@@ -21,7 +21,7 @@ pub fn expand_paths(argument: Arg) -> Arg {
 }
 
 pub(super) fn expand(path: PathBuf) -> Result<PathBuf, String> {
-    // Earlier versions took every path literally, and may have put data there.
+    // A directory named `~` or `$HOME` may have data.
     if path.exists() {
         return Ok(path);
     }

@@ -1,7 +1,22 @@
 //! Clients that send their commands, and leave without the replies.
 
-use crate::machine::{KillOnDrop, Machine, connect, converse, succeeds, wait_for};
+use crate::machine::{Client, KillOnDrop, Machine, connect, converse, succeeds, wait_for};
 use std::io::{Read, Write};
+
+/// Starts a server with the password `a`, for clients with and without TLS. Also returns a client
+/// that has logged in.
+pub fn start_with_optional_tls(machine: &Machine) -> (KillOnDrop, Client) {
+    let (certificates, password) = (machine.path("certificates"), machine.path("password"));
+    succeeds(&format!("certificates --servers 1 --out {certificates}"), "");
+    std::fs::write(&password, "a").unwrap();
+    let options =
+        ["--certificates", &certificates, "--password-file", &password, "--plain-clients"];
+    let server = KillOnDrop(machine.start_alone(1, &options));
+    let mut client = machine.client(1);
+    client.expect(&[("AUTH a", "OK")]);
+    assert!(wait_for(60, || client.ask("DEL a") == "0"));
+    (server, client)
+}
 
 /// Each `HELLO` waits for the write before it, so the pipeline has several batches.
 fn send(mut client: impl Write, key: &str) {
@@ -17,15 +32,8 @@ fn log_in<S: Read + Write>(mut client: S) -> S {
 #[test]
 fn all_commands_run_that_arrive_before_the_end_of_a_connection() {
     let machine = Machine::new();
-    let (certificates, password) = (machine.path("certificates"), machine.path("password"));
-    succeeds(&format!("certificates --servers 1 --out {certificates}"), "");
-    std::fs::write(&password, "a").unwrap();
-    let options =
-        ["--certificates", &certificates, "--password-file", &password, "--plain-clients"];
-    let (_server, port) = (KillOnDrop(machine.start_alone(1, &options)), machine.port(1));
-    let mut observer = machine.client(1);
-    observer.expect(&[("AUTH a", "OK")]);
-    assert!(wait_for(60, || observer.ask("DEL a") == "0"));
+    let (_server, mut observer) = start_with_optional_tls(&machine);
+    let (certificates, port) = (machine.path("certificates"), machine.port(1));
 
     let closes = |key: &str| send(log_in(connect(port)), key);
     let lacks_close_notify = |key: &str| {

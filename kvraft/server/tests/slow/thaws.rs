@@ -2,8 +2,9 @@
 
 #![expect(clippy::disallowed_methods, reason = "the freeze is real")]
 
+use crate::endings::start_with_optional_tls;
 use crate::machine::{
-    DEFAULT_LOG_LIMIT, KillOnDrop, Machine, connect, converse, start_new, succeeds, wait_for,
+    DEFAULT_LOG_LIMIT, KillOnDrop, Machine, connect, converse, start_new, wait_for,
 };
 use crate::program::replay;
 use crate::script_kill::{ENDLESS, KILLED, NO_LIMIT, begin};
@@ -27,15 +28,8 @@ pub fn signal(server: &KillOnDrop, name: &str) {
 #[test]
 fn a_thawed_server_serves_only_the_clients_that_still_wait() {
     let machine = Machine::new();
-    let (certificates, password) = (machine.path("certificates"), machine.path("password"));
-    succeeds(&format!("certificates --servers 1 --out {certificates}"), "");
-    std::fs::write(&password, "a").unwrap();
-    let options =
-        ["--certificates", &certificates, "--password-file", &password, "--plain-clients"];
-    let (server, port) = (KillOnDrop(machine.start_alone(1, &options)), machine.port(1));
-    let mut patient = machine.client(1);
-    patient.expect(&[("AUTH a", "OK")]);
-    assert!(wait_for(60, || patient.ask("DEL a") == "0"));
+    let (server, mut patient) = start_with_optional_tls(&machine);
+    let (certificates, port) = (machine.path("certificates"), machine.port(1));
     let (mut plain, mut long) = (connect(port), connect(port));
     let mut encrypted = runtime::connect_client(certificates.as_ref(), connect(port)).unwrap();
     converse(&mut plain, "AUTH a\r\n", "+OK\r\n");

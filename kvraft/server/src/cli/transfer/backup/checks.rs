@@ -186,7 +186,7 @@ fn probe(server: &str, access: &Access, database: u8, length: usize) -> Result<(
     let writes = [command!["FLUSHDB"], command!["SET", "k", vec![0; length]]];
     let replies = exchange(&mut client, &writes, MAX_VALUE)
         .map_err(|why| format!("{server} takes no value of {length} bytes: {why}"))?;
-    // Other errors pass, or end with the flush.
+    // Any other error is temporary, or is about room that the flush will make.
     let set = &replies[1];
     let is_too_large = set.code() == Some("ERR") || set.known_error() == Some(ErrorReply::Crowded);
     let denial = replies.iter().find(|it| it.code() == Some("NOPERM"));
