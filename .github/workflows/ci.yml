@@ -26,14 +26,12 @@ jobs:
     runs-on: ubuntu-latest
     # The scripts install Debian's packages as root, and `torture` mounts loop devices.
     container:
-      # Each Rust has new lints, and the tool in `.ci/semver` reads only a few versions of Rust.
+      # Each Rust has new lints.
       image: rust:1.95-bookworm
       options: --privileged --init --volume /dev:/dev
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0 # `.ci/semver` needs the released commit.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: apt-get update && apt-get install --yes python3-pip python3-venv
       - uses: actions/setup-node@v6
@@ -43,14 +41,13 @@ jobs:
         with:
           init-shell: none
       - run: rustup component add rustfmt clippy
-      # Downloads and the tool of `.ci/semver`. The many builds would crowd out the other caches.
+      # Only the downloads. The many builds would crowd out the other caches.
       - uses: actions/cache@v5
         with:
           path: |
             /usr/local/cargo/registry/cache
             /usr/local/cargo/registry/index
-            target/semver/tool
-          key: ${{ matrix.script }}-${{ hashFiles('Cargo.lock', '.ci/semver') }}
+          key: ${{ matrix.script }}-${{ hashFiles('Cargo.lock') }}
       # Some checks run cargo offline.
       - run: cargo fetch --locked
       - run: bash .ci/${{ matrix.script }}

@@ -24,7 +24,6 @@ mod panics;
 mod parts;
 mod purse;
 mod raft_setup;
-mod reexports;
 mod restore;
 mod rows;
 mod script_runner;

@@ -7,8 +7,8 @@ impl Drop for Promise {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!(
-                "\nA promise to users of a released version is broken: {}. Repair the program, \
-                 not the test: tests/released/README.md\n",
+                "\nA promise to users of a released version is broken: {}. See \
+                 tests/released/README.md\n",
                 self.0
             );
         }

@@ -6,6 +6,5 @@
 #[allow(dead_code, reason = "the program `slow` uses the rest")]
 mod flags;
 mod local;
-mod reexports;
 mod runs;
 mod simulation;

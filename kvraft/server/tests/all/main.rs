@@ -18,7 +18,6 @@ mod plain_clients;
 mod recorded_replies;
 #[cfg(unix)]
 mod redis;
-mod reexports;
 mod scan;
 mod scripts;
 mod server;

@@ -1,37 +1,37 @@
 //! Programs that users of released versions have written for real servers. If one doesn't compile
-//! or fails, repair the library, not the program: `tests/released/README.md`.
+//! or fails, see `tests/released/README.md`.
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
 #[path = "../../../../tests/released/programs/calls.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod calls;
 #[path = "../../../../tests/released/programs/clients.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod clients;
 #[path = "../../../../tests/released/programs/node.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod node;
 #[path = "../../../../tests/released/programs/orders.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod orders;
 #[path = "../../../../tests/released/programs/overload.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod overload;
 #[path = "../../../../tests/released/programs/queue.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod queue;
 #[path = "../../../../tests/released/programs/queue_embedded.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod queue_embedded;
 #[path = "../../../../tests/released/programs/queue_server.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod queue_server;
 #[path = "../../../../tests/released/programs/shelf.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod shelf;
 #[path = "../../../../tests/released/programs/store_admin.rs"]
-#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "users wrote it")]
 mod store_admin;
 
 use std::env;

@@ -1,7 +1,7 @@
 //! Programs that users of released versions have written for the libraries. If one doesn't compile
-//! or fails, repair the library, not the program: `tests/released/README.md`.
+//! or fails, see `tests/released/README.md`.
 
-/// Adds programs. Their code never changes, whatever later compilers say about it.
+/// Adds programs. They stay as users wrote them, whatever later compilers say.
 macro_rules! programs {
     ($($file:literal $name:ident)*) => {
         $(
