@@ -14,6 +14,17 @@
 //!    doesn't happen [`within`](Simulation::within) ten seconds. Then each
 //!    [`finally`](Simulation::finally) must hold.
 //!
+//! # Faults
+//!
+//! A run can have each kind of [`Deviation`]. It also has what real nodes meet, and a plain
+//! [`World`] lacks:
+//!
+//! - Each clock begins at its own time, below twice the longest duration, and at zero after a
+//!   restart. It can [drift](Simulation::max_drift). That includes clients.
+//! - After a pause, a node may get its messages before its overdue wake-up.
+//! - A crash can interrupt a node's first boot, unless the setup makes further steps. It can also
+//!   come between the sends of the node's last step in the setup.
+//!
 //! # Which runs are made
 //!
 //! | method | runs | a failure has |
@@ -27,10 +38,10 @@
 //! tries the short chains one by one. The results don't depend on the number of threads. Another
 //! version may draw other faults for a seed, but a saved case keeps its meaning.
 //!
-//! With [`all_faults`](Simulation::all_faults), half of the seeds count time in messages. After a
-//! few have arrived, a fault hits a sender or a receiver, and usually ends the earlier faults. So
-//! one failover follows another, whatever the timeouts are. These runs also have *windows*, in
-//! which all messages from or to one node have the same fate. A window is one deviation:
+//! Half of the seeds count time in messages. After a few have arrived, a fault hits a sender or a
+//! receiver, and usually ends the earlier faults. So one failover follows another, whatever the
+//! timeouts are. These runs also have *windows*, in which all messages from or to one node have
+//! the same fate. A window is one deviation:
 //!
 //! | in a case | meaning |
 //! |---|---|
@@ -118,7 +129,6 @@ type Reporter<'a, P> = dyn Fn(&World<P>, &Failure) -> String + Sync + 'a;
 ///     cx.disk.truncate(1);
 ///     cx.disk.append(1, b"new");
 /// })
-/// .all_faults()
 /// .always("the log never shrinks", move |world| {
 ///     longest = longest.max(world.disk(node).log().end);
 ///     world.disk(node).log().end == longest
@@ -262,28 +272,14 @@ impl<'a, P: Process> Simulation<'a, P> {
 
     // ---- faults ------------------------------------------------------------------------------
 
-    /// Adds the faults of real nodes that a plain [`World`] doesn't have. Call it in every test,
-    /// unless your protocol may assume that they never happen. Added in version 0.7.0.
-    ///
-    /// - Each clock begins at its own time, below twice the longest [duration](Self::durations),
-    ///   and at zero after a restart. It can [drift](Self::max_drift). That includes clients.
-    /// - Links [fail in one direction](Deviation::Cut), connections
-    ///   [break](Deviation::Disconnect), and [syncs are slow](Deviation::SlowSync).
-    /// - Since version 0.8.0, faults also come in [chains and windows](self#which-runs-are-made).
-    /// - After a pause, a node may get its messages before its overdue wake-up.
-    /// - A crash can interrupt a node's first boot, unless the setup makes further steps. It can
-    ///   also come between the sends of the node's last step in the setup.
-    ///
-    /// The test then also fails if no run had a fault.
-    pub fn all_faults(mut self) -> Self {
-        self.scope.has_all_faults = true;
+    /// Does nothing: every simulation has [all faults](self#faults).
+    pub fn all_faults(self) -> Self {
         self
     }
 
-    /// Sets by how many parts per million each clock can be fast or slow with
-    /// [`all_faults`](Self::all_faults). The default is 50,000, or 5%. Real clocks drift far less,
-    /// which a run of seconds wouldn't show. Neither `during` nor `faulty_nodes` limits the drift.
-    /// Added in version 0.7.0.
+    /// Sets by how many parts per million each clock can be fast or slow. The default is 50,000, or
+    /// 5%. Real clocks drift far less, which a run of seconds wouldn't show. Neither `during` nor
+    /// `faulty_nodes` limits the drift. Added in version 0.7.0.
     ///
     /// # Panics
     /// If `ppm` is a million or more.
@@ -376,7 +372,6 @@ impl<'a, P: Process> Simulation<'a, P> {
     ///     let receiver = world.add(|_| ());
     ///     world.add(move |cx| (0..3).for_each(|_| cx.send(receiver, ())));
     /// })
-    /// .all_faults()
     /// .deviations([Deviation::Lose])
     /// .search(2, 100_000)
     /// .check();
@@ -460,9 +455,9 @@ impl<'a, P: Process> Simulation<'a, P> {
     ///
     /// # Errors
     /// If a property fails, if a process or a property panics, if a message can't be decoded, if
-    /// the same run gives different events, or if the settings leave no place for any deviation.
+    /// the same run gives different events, or if no run has had a fault.
     pub fn run(&self) -> Result<Report, Box<Failure>> {
-        self.watchdog.guard(|| match command::requested_case(&|| self.tag()) {
+        self.watchdog.guard(|| match command::requested_case(&|| self.tags()) {
             Some(case) => self.run_with(&Strategy::Replay(case)),
             None => self.run_with(&self.strategy),
         })

@@ -16,7 +16,6 @@ pub(crate) fn simulation(mistake: Option<Mistake>) -> Simulation<'static, Paxos>
             world.add(move |cx| Paxos::boot(cx, mistake));
         }
     })
-    .all_faults()
     .always("one value is chosen", one_value())
     .eventually("every node learns it", all_learned)
     .sometimes("two proposers compete", duel)

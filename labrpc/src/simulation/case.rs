@@ -1,6 +1,6 @@
 //! A seed and a list of choices, which describe a run, and their text.
 
-use super::scope::{Deviation, Kinds, Scope};
+use super::scope::{Deviation, Kinds};
 use crate::id::NodeId;
 use crate::time::{duration_text, parse_time};
 use std::fmt;
@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(super) struct Case {
     pub seed: u64,
     /// Whether clocks begin, and syncs overlap with steps, as on real nodes. The case says so, and
-    /// not the test, so that it keeps its meaning when the test gets `all_faults`.
+    /// not the test, so that cases of earlier versions keep their meaning. Shrinking clears it.
     pub is_real: bool,
     pub choices: Vec<Choice>,
 }
@@ -197,8 +197,8 @@ impl Action {
 }
 
 impl Case {
-    pub fn without_faults(scope: &Scope, seed: u64) -> Self {
-        Self { seed, is_real: scope.has_all_faults, choices: Vec::new() }
+    pub fn without_faults(seed: u64) -> Self {
+        Self { seed, is_real: true, choices: Vec::new() }
     }
 
     /// Lists the choices that haven't happened at their points in a replay.

@@ -55,7 +55,7 @@ impl<'a> Chooser<'a> {
 
     #[inline]
     fn new(scope: &'a Scope, seed: u64, source: Source<'a>) -> Self {
-        let mut case = Case::without_faults(scope, seed);
+        let mut case = Case::without_faults(seed);
         case.choices.reserve(16);
         Self { scope, allowed: scope.kinds(), source, case, points: 0, branches: None }
     }
@@ -154,9 +154,7 @@ impl<'a> Chooser<'a> {
             Deviation::Repeat => add(Action::Repeat),
             Deviation::Pause => {
                 add(Action::Pause);
-                if scope.has_all_faults {
-                    add(Action::Stall);
-                }
+                add(Action::Stall);
             }
             Deviation::Isolate => add(Action::Isolate),
             Deviation::Crash => {

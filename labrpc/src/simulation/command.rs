@@ -20,10 +20,10 @@ pub(super) fn requested_runs() -> u64 {
 /// Returns the case in the variable, unless it belongs to a simulation with another tag. One test
 /// can have several simulations, and a forgotten variable must not turn off all others.
 #[inline]
-pub(super) fn requested_case(tag: &dyn Fn() -> String) -> Option<Case> {
+pub(super) fn requested_case(tags: &dyn Fn() -> [String; 2]) -> Option<Case> {
     let text = env::var(VARIABLE).ok().filter(|text| !text.is_empty())?;
     let case = text.parse().unwrap_or_else(|why| panic!("{VARIABLE}: {why}"));
-    if !text.starts_with("seed") && !text.starts_with(&tag()) {
+    if !text.starts_with("seed") && !tags().iter().any(|tag| text.starts_with(tag)) {
         eprintln!("{VARIABLE} is ignored: it is for a simulation with other settings");
         return None;
     }

@@ -5,7 +5,7 @@
 //! [classes](Class) of points. An aim holds for the whole run, such as "cut off every second node
 //! that is elected". So a chain of faults at rare moments takes one lucky draw, and not one each.
 //!
-//! With `all_faults`, half of the seeds draw a [`Chain`] instead. Only chains have windows.
+//! Half of the seeds draw a [`Chain`] instead. Only chains have windows.
 
 mod chain;
 
@@ -203,7 +203,7 @@ impl<'a> Dice<'a> {
         }
         let has_victims =
             scope.max_faulty != Some(0) && scope.nodes.as_ref().is_none_or(|it| !it.is_empty());
-        if scope.has_all_faults && has_victims && census.has_messages && rng.chance(1, 2) {
+        if has_victims && census.has_messages && rng.chance(1, 2) {
             dice.begin_chain(&mut rng);
         }
         dice
@@ -368,7 +368,7 @@ impl<'a> Dice<'a> {
             Deviation::Lose => Action::Lose,
             Deviation::Delay => Action::Delay,
             Deviation::Repeat => Action::Repeat,
-            Deviation::Pause if self.scope.has_all_faults && rng.chance(1, 2) => Action::Stall,
+            Deviation::Pause if rng.chance(1, 2) => Action::Stall,
             Deviation::Pause => Action::Pause,
             Deviation::Isolate => Action::Isolate,
             Deviation::Crash => match rng.below(16) {

@@ -16,11 +16,21 @@ const MAX_LINES: usize = 60;
 impl<P: Process> Simulation<'_, P> {
     /// Returns a word that tells this simulation from others, and outlasts changes of the protocol.
     pub(super) fn tag(&self) -> String {
+        self.tag_of(&format!("{self:?}"))
+    }
+
+    /// Returns the tag, and the one that saved commands have if this test had only basic faults.
+    pub(super) fn tags(&self) -> [String; 2] {
+        let scope = format!("{:?}", self.scope);
+        [self.tag(), self.tag_of(&format!("{self:?}").replace(&scope, &self.scope.basic_text()))]
+    }
+
+    fn tag_of(&self, settings: &str) -> String {
         let mut hash = Fingerprint::default();
-        let (_, world) = self.execute_case(&Case::without_faults(&self.scope, 0), Detail::None);
+        let (_, world) = self.execute_case(&Case::without_faults(0), Detail::None);
         hash.word(world.ids().count() as u64);
         hash.word(self.pokes.len() as u64);
-        hash.bytes(format!("{self:?} {}", std::any::type_name::<P>()).as_bytes());
+        hash.bytes(format!("{settings} {}", std::any::type_name::<P>()).as_bytes());
         for property in
             [&self.always, &self.eventually, &self.sometimes, &self.finally].into_iter().flatten()
         {
@@ -186,6 +196,6 @@ impl<P: Process> Simulation<'_, P> {
                 report.failure(name, format!("sometimes {name:?} has never held: {remedy}"))
             );
         }
-        if self.scope.has_all_faults { report.without_warning() } else { Ok(report) }
+        report.without_warning()
     }
 }

@@ -15,7 +15,6 @@ pub struct Report {
     /// When and where deviations could begin.
     scope: String,
     kinds: Kinds,
-    has_all_faults: bool,
     runs: u64,
     pub(super) events: u64,
     delivered: u64,
@@ -49,7 +48,6 @@ impl Report {
             coverage: Coverage::Random { seeds: 0..0 },
             scope: scope.describe(has_filter),
             kinds: scope.kinds(),
-            has_all_faults: scope.has_all_faults,
             runs: 0,
             events: 0,
             delivered: 0,
@@ -210,16 +208,8 @@ impl Report {
         write!(f, "  deviations {}:", self.scope)?;
         let mut separator = " ";
         for (kind, number) in Deviation::ALL.iter().zip(self.deviations) {
-            if self.has_all_faults || Kinds::BASIC.has(*kind) {
-                write!(f, "{separator}{number} {kind:?}")?;
-                separator = ", ";
-            }
-        }
-        if !self.has_all_faults {
-            f.write_str(
-                "\n  not tried without `all_faults`: clocks that differ, drift or begin again, \
-                 one-way links, disconnects, late timers, slow syncs, a crash in the setup",
-            )?;
+            write!(f, "{separator}{number} {kind:?}")?;
+            separator = ", ";
         }
         for (name, runs) in &self.reached {
             write!(f, "\n  sometimes {name:?}: in {}", count(*runs, "run"))?;

@@ -6,8 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// A kind of fault in a [`Simulation`](crate::Simulation). Most have a
-/// [duration](crate::Simulation::durations). The kinds from `Cut` on happen only with
-/// [`all_faults`](crate::Simulation::all_faults), and were added in version 0.7.0. A
+/// [duration](crate::Simulation::durations). A
 /// [window](crate::simulation#which-runs-are-made) counts as one `Lose`, `Delay` or `Repeat`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -62,8 +61,8 @@ impl Deviation {
 pub(super) struct Kinds(u16);
 
 impl Kinds {
-    /// The kinds that don't need `all_faults`.
-    pub const BASIC: Self = Self((1 << Deviation::Cut as u16) - 1);
+    /// The kinds that a test had by default until version 0.8.0.
+    const BASIC: Self = Self((1 << Deviation::Cut as u16) - 1);
     pub const OF_MESSAGES: Self = Self((1 << Deviation::Pause as u16) - 1);
 
     #[inline]
@@ -101,7 +100,6 @@ impl Kinds {
 pub(super) struct Scope {
     /// What the test asks for. Only [some](Self::kinds) may be allowed.
     pub wanted: Kinds,
-    pub has_all_faults: bool,
     pub max_drift_ppm: i32,
     pub during: Range<Duration>,
     /// In ascending order, and not empty.
@@ -115,7 +113,6 @@ impl Default for Scope {
     fn default() -> Self {
         Self {
             wanted: Kinds::of(Deviation::ALL),
-            has_all_faults: false,
             max_drift_ppm: 50_000,
             during: Duration::ZERO..Duration::from_secs(2),
             durations: vec![Duration::from_millis(20), Duration::from_millis(500)],
@@ -125,23 +122,18 @@ impl Default for Scope {
     }
 }
 
-#[expect(
-    clippy::missing_fields_in_debug,
-    reason = "saved replay commands have a hash of this text"
-)]
+/// Saved replay commands have a hash of this text.
 impl fmt::Debug for Scope {
     #[inline]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = f.debug_struct("Scope");
-        text.field("kinds", &self.kinds().iter().collect::<Vec<_>>())
+        f.debug_struct("Scope")
+            .field("kinds", &self.kinds().iter().collect::<Vec<_>>())
             .field("during", &self.during)
             .field("durations", &self.durations)
             .field("nodes", &self.nodes)
-            .field("max_faulty", &self.max_faulty);
-        if self.has_all_faults {
-            text.field("max_drift_ppm", &self.max_drift_ppm);
-        }
-        text.finish()
+            .field("max_faulty", &self.max_faulty)
+            .field("max_drift_ppm", &self.max_drift_ppm)
+            .finish()
     }
 }
 
@@ -151,7 +143,18 @@ impl Scope {
         if self.max_drift_ppm == 0 {
             kinds.set(Deviation::Drift, false);
         }
-        if self.has_all_faults { kinds } else { kinds.and(Kinds::BASIC) }
+        kinds
+    }
+
+    /// Returns what `Debug` wrote until version 0.8.0, in a test with only basic faults.
+    #[inline]
+    pub fn basic_text(&self) -> String {
+        let Self { during, durations, nodes, max_faulty, .. } = self;
+        let kinds: Vec<_> = self.wanted.and(Kinds::BASIC).iter().collect();
+        format!(
+            "Scope {{ kinds: {kinds:?}, during: {during:?}, durations: {durations:?}, \
+             nodes: {nodes:?}, max_faulty: {max_faulty:?} }}"
+        )
     }
 
     pub fn longest(&self) -> Duration {

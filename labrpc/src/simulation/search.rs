@@ -68,7 +68,7 @@ impl<P: Process> Campaign<'_, '_, P> {
             };
             if deviations == 0 {
                 for seed in seeds.start..seeds.start + all.min(max_runs) {
-                    self.visit(&mut sweep, Case::without_faults(&self.test.scope, seed))?;
+                    self.visit(&mut sweep, Case::without_faults(seed))?;
                 }
             }
             self.visit_children(&mut sweep, parents)?;

@@ -44,8 +44,7 @@ impl<P: Process> Simulation<'_, P> {
         let best = shrinker.mutate(best);
 
         let seed = best.case.seed;
-        let events =
-            self.outcome_of(&Case::without_faults(&self.scope, seed)).events.max(best.events);
+        let events = self.outcome_of(&Case::without_faults(seed)).events.max(best.events);
         let runs = FURTHER_EFFORT / (events + SETUP_EFFORT);
         let mut campaign = Campaign::new(self);
         campaign.wanted = Some(broken.clone());

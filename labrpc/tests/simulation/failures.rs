@@ -57,13 +57,10 @@ fn an_empty_test_fails() {
 }
 
 #[test]
-fn a_campaign_without_a_fault_warns_or_fails() {
+fn a_campaign_without_a_fault_fails() {
     let test = idle().deviations([Deviation::Partition, Deviation::Drift]).faulty_nodes([A]);
-    let report = test.run().unwrap().to_string();
-    assert!(report.starts_with("warning: no run had a fault") && report.contains("not tried"));
-    assert_fails(&test.all_faults(), "faults happen", &["no run had a fault"]);
-    assert_fails(&idle().deviations([Deviation::Cut]), "faults are possible", &["`all_faults`"]);
-    assert!(!idle().all_faults().check().to_string().contains("not tried"));
+    assert_fails(&test, "faults happen", &["no run had a fault"]);
+    assert_fails(&idle().deviations([Deviation::Lose]), "faults are possible", &["widen"]);
 }
 
 #[test]
@@ -140,6 +137,23 @@ fn the_command_replays_only_its_own_simulation() {
     } else {
         assert_replays(&failure);
     }
+}
+
+/// Runs itself in another process, with a value that version 0.8.0 has printed for this test.
+#[test]
+fn a_saved_command_of_a_test_with_fewer_faults_is_replayed() {
+    const NAME: &str = "failures::a_saved_command_of_a_test_with_fewer_faults_is_replayed";
+    let test = idle().always("both run", |world| world.processes().count() == 2);
+    if std::env::var_os("LABRPC_REPLAY").is_some() {
+        return assert_fails(&test, "both run", &["It is a replay."]);
+    }
+    let output = Command::new(std::env::current_exe().unwrap())
+        .env("LABRPC_REPLAY", "76e0 seed 2, crash n0#0 125ms")
+        .args(["--exact", NAME])
+        .output()
+        .unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(printed.contains("1 passed"), "{printed}");
 }
 
 /// Runs itself in other processes, with the variable.

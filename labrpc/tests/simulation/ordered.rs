@@ -8,7 +8,7 @@ use labrpc::{
 
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd, serde::Serialize, serde::Deserialize)]
 struct Numbered {
-    /// When the sender booted, and how often it has been told of a loss since then.
+    /// How often the sender has booted, and how often it has been told of a loss since then.
     connection: (u64, u32),
     /// From 0 in each connection.
     number: u32,
@@ -66,8 +66,9 @@ impl Process for Stream {
 fn setup(world: &mut World<Stream>) {
     world.keep_order();
     for _ in [A, B] {
-        world.add(|cx| {
-            let next = Numbered { connection: (cx.now.as_nanos(), 0), number: 0 };
+        let boots = std::cell::Cell::new(0);
+        world.add(move |cx| {
+            let next = Numbered { connection: (boots.replace(boots.get() + 1), 0), number: 0 };
             Stream { next, last: None, is_warned: false, timer: cx.now }
         });
     }

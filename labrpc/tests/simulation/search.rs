@@ -65,27 +65,29 @@ fn each_fate_of_each_message_is_tried_once() {
 }
 
 /// There are four steps: the setup of each node, the ping and the reply. B can also crash within
-/// its step, after 0, 1 or 2 writes.
+/// its step, after 0, 1 or 2 writes. A step has seven faults: two kinds of pauses, isolation, a
+/// crash, a cut in each direction and a disconnect. Each clock can be fast or slow.
 #[test]
 fn each_fault_of_a_node_is_tried_at_each_step() {
-    assert_eq!(runs(ping().deviations([Pause, Isolate]), 1), 1 + 2 * 4);
+    assert_eq!(runs(ping().deviations([Pause, Isolate]), 1), 1 + 3 * 4);
     assert_eq!(runs(ping().deviations([Crash]), 1), 1 + 4 + 3);
-    assert_eq!(runs(ping(), 1), 1 + 6 + 8 + 7);
-    assert_eq!(runs(ping().durations([ms(20), ms(30)]), 1), 1 + 2 + 2 * 19);
-    assert_eq!(runs(ping().seeds(0..3), 1), 3 * 22);
+    assert_eq!(runs(ping(), 1), 1 + 6 + 7 * 4 + 3 + 4);
+    assert_eq!(runs(ping().durations([ms(20), ms(30)]), 1), 1 + 10 + 2 * 31);
+    assert_eq!(runs(ping().seeds(0..3), 1), 3 * 42);
     // After each of B's five crashes, it can crash once more, at the end of its boot.
     assert_eq!(runs(ping().deviations([Crash]).faulty_nodes([B]), 2), 1 + 5 + 5);
 }
 
 #[test]
 fn a_search_can_be_narrowed() {
+    let ping = || ping().max_drift(0);
     assert_eq!(runs(ping().faulty_nodes([]).faulty_messages(|from, _, ()| from == B), 9), 1 + 3);
-    assert_eq!(runs(ping().during(ms(6)..ms(11)), 1), 1 + 2 * 3 + 3 + 3);
+    assert_eq!(runs(ping().during(ms(6)..ms(11)), 1), 1 + 7 * 3 + 3);
     let ordered = Simulation::new(|world| {
         world.keep_order();
         setup(world);
     });
-    assert_eq!(runs(ordered.durations([ms(20)]).max_faulty(0), 9), 1 + 4 + 2);
+    assert_eq!(runs(ordered.durations([ms(20)]).max_drift(0).max_faulty(0), 9), 1 + 4 + 2);
 
     let one_is_up = || ping().always("one is up", |world| world.processes().count() > 0);
     assert_eq!(one_is_up().search(3, 100_000).run().unwrap_err().deviations, 2);
@@ -105,7 +107,8 @@ fn a_spent_budget_is_no_proof() {
         assert_eq!((report.runs(), report.searched_up_to()), (budget, Some(complete)));
         assert!(report.to_string().contains(line), "{report}");
     }
-    assert_eq!(ping().seeds(0..u64::MAX).search(1, 5).run().unwrap().searched_up_to(), None);
+    let without_faults = ping().seeds(0..u64::MAX).search(1, 5).run().unwrap_err();
+    assert_eq!(without_faults.property, "faults happen");
 }
 
 #[test]
@@ -125,6 +128,8 @@ fn a_crash_can_interrupt_the_boot_after_a_restart() {
             cx.disk.save_state(b"");
             cx.disk.save_state(b"whole");
         });
+        // With this further step in the setup, no crash interrupts the first boot.
+        world.poke(A, |(), _| {});
     });
     let test = test.always("it is whole", |world| world.disk(A).state() == b"whole");
     let failure = test.search(2, 1_000).run().unwrap_err();

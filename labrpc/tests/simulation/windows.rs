@@ -105,7 +105,7 @@ fn a_fault_can_end_the_earlier_ones() {
 
 /// Has only faults of messages. Clocks begin below 40 ms, so A may send some numbers at once.
 fn random(setup: fn(&mut World<Node>), kinds: &[Deviation]) -> Simulation<'static, Node> {
-    let test = Simulation::new(setup).all_faults().deviations(kinds.to_vec());
+    let test = Simulation::new(setup).deviations(kinds.to_vec());
     test.durations([ms(20)]).seeds(0..300)
 }
 

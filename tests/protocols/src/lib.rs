@@ -34,7 +34,7 @@ impl Version {
 
 /// Applies the settings that all protocols share.
 fn configure<P: Process>(simulation: Simulation<'static, P>) -> Simulation<'static, P> {
-    simulation.all_faults().jobs(1)
+    simulation.jobs(1)
 }
 
 /// Returns all versions of all protocols.

@@ -176,8 +176,7 @@ fn main() {
             });
         }
     });
-    test.all_faults()
-        .faulty_nodes((0..SERVERS as u16).map(NodeId::new))
+    test.faulty_nodes((0..SERVERS as u16).map(NodeId::new))
         .during(Duration::ZERO..Duration::from_millis(200))
         .durations([Duration::from_millis(40)])
         .on_failure(workload::page("shared_register.html"))

@@ -54,7 +54,6 @@ pub(crate) fn simulation(careless: bool) -> Simulation<'static, Node> {
             });
         }
     })
-    .all_faults()
     .always("one node works", |world| world.processes().filter(|it| it.works).count() <= 1)
     .eventually("the token goes round", move |world| {
         let latest = world.processes().map(|it| it.number).max().unwrap();

@@ -64,7 +64,6 @@ pub fn write_html<P: Process>(world: &World<P>, path: impl AsRef<Path>) -> io::R
 /// ```
 /// # let path = std::env::temp_dir().join(format!("failure-{}.html", std::process::id()));
 /// let failure = labrpc::Simulation::new(|world| { world.add(|_| ()); })
-///     .all_faults()
 ///     .always("no node crashes", |world| world.totals().crashes == 0)
 ///     .on_failure(viewer::page(&path))
 ///     .run()

@@ -32,7 +32,7 @@
 //! let test = Workload::register().simulation(|world, clients| {
 //!     clients.add(world, |_| Register::default());
 //! });
-//! let failure = test.all_faults().run().unwrap_err();
+//! let failure = test.run().unwrap_err();
 //! assert_eq!(failure.property, "the history is linearizable");
 //! ```
 //!

@@ -101,7 +101,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
         // Other steps of a setup may create a state that the test relies on.
         let has_only_booted = self.world.now() == SimTime::ZERO
             && self.world.totals().steps == self.nodes.len() as u64;
-        let may_tear = self.test.scope.has_all_faults && has_only_booted && self.is_running(node);
+        let may_tear = has_only_booted && self.is_running(node);
         let writes = if may_tear && self.may_fail(node) { self.world.writes(node) } else { 0 };
         if writes > 0
             && let Some(tear) = self.chooser.choose_tear(Point::Step { node, number: 0 })
@@ -112,7 +112,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
                 format!("its first boot, {}", story::moment(tear.choice, writes))
             });
         }
-        let may_split = self.test.scope.has_all_faults && self.world.now() == SimTime::ZERO;
+        let may_split = self.world.now() == SimTime::ZERO;
         let sends = if may_split { self.world.leaving(node).len() } else { 0 };
         self.after_step(node, Step { writes, sends, class: Some(Class::BEGIN) })
     }

@@ -65,7 +65,7 @@ fn run(mistake: Option<Mistake>) -> protocols::Outcome {
         });
         world.set_sync_time(A, ms(world.seed() % 3 * 5));
     });
-    test.all_faults().run()
+    test.run()
 }
 
 #[test]

@@ -99,7 +99,7 @@ fn config(seed: u64) -> Config {
 
 /// `before_boot` can damage the disk.
 fn simulation(before_boot: fn(&mut Cx<'_>)) -> Simulation<'static, AnyProcess<Message>> {
-    let test = Workload::kv().simulation(move |world, clients| {
+    Workload::kv().simulation(move |world, clients| {
         let seed = world.seed();
         for _ in NODES {
             clients.add(world, move |cx| {
@@ -108,8 +108,7 @@ fn simulation(before_boot: fn(&mut Cx<'_>)) -> Simulation<'static, AnyProcess<Me
                 Node { gateway: Gateway::new(cx, server), calls: BTreeMap::new() }
             });
         }
-    });
-    test.all_faults()
+    })
 }
 
 fn one_leader() -> impl FnMut(&World<AnyProcess<Message>>) -> bool + Clone {

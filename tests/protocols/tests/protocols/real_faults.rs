@@ -6,12 +6,11 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Checks that both random runs and the search find a mistake, but only with `all_faults`.
+/// Checks that both random runs and the search find a mistake.
 #[track_caller]
-fn needs_all_faults(test: impl Fn() -> Simulation<'static, Node>, cause: &str) {
-    test().seeds(0..200).check();
-    failure(test().all_faults(), &[cause]);
-    failure(test().all_faults().search(1, 10_000), &[cause]);
+fn is_found(test: impl Fn() -> Simulation<'static, Node>, cause: &str) {
+    failure(test(), &[cause]);
+    failure(test().search(1, 10_000), &[cause]);
 }
 
 fn heartbeats<'a>() -> Simulation<'a, Node> {
@@ -42,15 +41,15 @@ fn clocks_begin_again() {
             cx.disk.save_state(&stamp);
         })
     };
-    needs_all_faults(test, "begins at zero after a restart");
-    // A case from a test without `all_faults` keeps its clocks.
-    test().all_faults().replay_exactly("seed 0, crash n0#3 20ms").check();
+    is_found(test, "begins at zero after a restart");
+    // A case without the word `real` keeps its clocks.
+    test().replay_exactly("seed 0, crash n0#3 20ms").check();
 }
 
 #[test]
 fn clocks_differ() {
     let test = || heartbeats().max_drift(0).always("they agree", |it| it.clock(A) == it.clock(B));
-    needs_all_faults(test, "At first, the clocks show");
+    is_found(test, "At first, the clocks show");
 }
 
 #[test]
@@ -64,20 +63,20 @@ fn clocks_drift_within_their_bound() {
             shown.abs_diff(passed) <= passed * percent / 100 + ms(1)
         })
     };
-    needs_all_faults(|| within(1), "the clock of n0 drifts: it runs 2%");
-    within(2).all_faults().seeds(0..200).check();
+    is_found(|| within(1), "the clock of n0 drifts: it runs 2%");
+    within(2).seeds(0..200).check();
 }
 
 #[test]
 fn links_fail_in_one_direction() {
     let is_symmetric = |it: &World<Node>| it.links().is_cut(A, B) == it.links().is_cut(B, A);
-    needs_all_faults(|| heartbeats().always("it is symmetric", is_symmetric), "but still");
+    is_found(|| heartbeats().always("it is symmetric", is_symmetric), "but still");
 }
 
 #[test]
 fn cuts_count_as_faults_of_their_nodes_and_end() {
     let is_whole = |world: &World<Node>, from, to| !world.links().is_cut(from, to);
-    let test = heartbeats().all_faults().max_faulty(1).seeds(0..300);
+    let test = heartbeats().max_faulty(1).seeds(0..300);
     test.always("two nodes can talk", move |world| {
         let reaches = |from, to| world.node(from).is_some() && is_whole(world, from, to);
         [(A, B), (B, C), (A, C)].iter().any(|&(a, b)| reaches(a, b) && reaches(b, a))
@@ -89,7 +88,7 @@ fn cuts_count_as_faults_of_their_nodes_and_end() {
 #[test]
 fn connections_break() {
     let test = || cluster(|_, _, input| assert!(!matches!(input, Input::Lost)));
-    needs_all_faults(test, "the connection between");
+    is_found(test, "the connection between");
 }
 
 #[test]
@@ -108,7 +107,7 @@ fn a_message_can_come_before_an_overdue_timer() {
                 world.set_service_time(id, service_time);
             }
         };
-        needs_all_faults(|| Simulation::new(setup), "gets messages before its timer fires");
+        is_found(|| Simulation::new(setup), "gets messages before its timer fires");
     }
 }
 
@@ -123,7 +122,7 @@ fn a_crash_can_interrupt_the_first_boot() {
             assert!(!cx.disk.log().is_empty());
         })
     };
-    needs_all_faults(test, "crashes in its first boot, after 1 of 2 writes");
+    is_found(test, "crashes in its first boot, after 1 of 2 writes");
 }
 
 #[test]
@@ -165,7 +164,7 @@ fn a_crash_can_split_the_messages_that_have_waited_for_a_sync() {
         cx.disk.save_state(b"decided");
         broadcast(cx, 1);
     });
-    let test = test.all_faults().deviations([Deviation::Crash]).faulty_nodes([A]).search(1, 1_000);
+    let test = test.deviations([Deviation::Crash]).faulty_nodes([A]).search(1, 1_000);
     let agree = |it: &World<Node>| it.node(B).unwrap().value == it.node(C).unwrap().value;
     failure(test.finally("they agree", agree), &["before it has sent"]);
 }
@@ -201,7 +200,7 @@ fn a_link_stays_cut_until_its_last_cut_ends() {
         it.links().is_cut(A, B) || !(1..500_000_000).contains(&it.now().as_nanos())
     };
     let case = "seed 0, cut-to:2 n0#0 20ms, cut-from:1 n1#0 500ms";
-    heartbeats().all_faults().always("it is cut", is_cut).replay_exactly(case).check();
+    heartbeats().always("it is cut", is_cut).replay_exactly(case).check();
 }
 
 #[test]
@@ -262,5 +261,5 @@ fn an_endless_step_names_its_case() {
     let line = BufReader::new(child.stderr.take().unwrap()).lines().next();
     child.wait().unwrap();
     let line = line.unwrap().unwrap();
-    assert!(line.contains("in the run \"seed 0, crash n0#0 20ms\""), "{line}");
+    assert!(line.contains("in the run \"seed 0, real, "), "{line}");
 }

@@ -144,5 +144,5 @@ fn main() {
             clients.add(world, move |cx| Node::boot(cx, reads));
         }
     });
-    test.all_faults().check();
+    test.check();
 }
