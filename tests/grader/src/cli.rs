@@ -10,6 +10,7 @@ mod arguments;
 mod assignment;
 mod batch;
 mod checks;
+mod drawn_seeds;
 
 use crate::Stopwatch;
 use crate::lab::AnyLab;
@@ -64,13 +65,7 @@ fn grade(arguments: &Arguments) -> Result<bool, String> {
     let root = root(arguments.tree.as_deref())?;
     let selection = Selection::new(&root, rules.parts.clone())?;
     let assignment = Assignment::new(arguments, &sources, &names, &rules, &selection)?;
-    for extra in rules.parts.missing_extras() {
-        eprintln!(
-            "warning: without part {extra}, a solution that loses data can get all points; add \
-             {extra} when the whole lab is due"
-        );
-    }
-    check_kernel(&rules)?;
+    check_kernel(arguments)?;
     let cores = || thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let jobs = arguments.jobs.map_or_else(cores, usize::from);
     let build = SandboxedBuild::new(&root, &target(&root)?.join("grader"), jobs, &rules.allowed);
@@ -87,9 +82,12 @@ fn grade(arguments: &Arguments) -> Result<bool, String> {
         write_sources(own, &sources, &names, &selection).map_err(cannot_use(folder))?;
     }
     build_base(&build).map_err(|error| error.to_string())?;
-    check_sandbox(&build, &rules)?;
+    check_sandbox(arguments, &build, &rules)?;
     let saved = SavedGrades::open(&arguments.out, &build.base_program(), arguments.fresh);
     let saved = saved.map_err(cannot_use(&arguments.out))?;
+    if arguments.seeds_file.is_none() {
+        drawn_seeds::keep(&arguments.out, &rules.seeds).map_err(cannot_use(&arguments.out))?;
+    }
     println!(
         "submissions: {}, public seeds: {}, hidden seeds: {}{}{}",
         names.len(),
@@ -217,7 +215,10 @@ fn folder_name(name: &str) -> String {
 }
 
 fn rules(arguments: &Arguments, sources: &[Source]) -> Result<Rules, String> {
-    let hidden = arguments.seeds_file.as_deref().map_or(Ok(Vec::new()), hidden_seeds)?;
+    let hidden = match &arguments.seeds_file {
+        Some(path) => hidden_seeds(path)?,
+        None => drawn_seeds::load_or_draw(&arguments.out, arguments.hidden.into())?,
+    };
     let cpu = Duration::from_secs(arguments.cpu.into());
     let memory = u64::from(arguments.memory) << 20;
     Ok(Rules {

@@ -90,6 +90,10 @@ pub struct ScenarioGrade {
     pub not_run: u64,
     /// The seeds that failed.
     pub failures: Vec<RunFailure>,
+    /// This scenario's share of the points that the safety cap takes, in hundredths. The cap can
+    /// change without new runs, so this isn't saved.
+    #[serde(skip)]
+    pub lost_to_cap: u64,
 }
 
 /// A seed that failed.
@@ -250,8 +254,12 @@ impl ScenarioGrade {
         self.passed == 0 && !self.failures.is_empty() && self.failures.iter().all(is_unwritten)
     }
 
-    /// Returns the points reached, in hundredths of a point.
+    /// Returns the points reached after the safety cap, in hundredths of a point.
     pub fn credit(&self) -> u64 {
+        self.uncapped_credit().saturating_sub(self.lost_to_cap)
+    }
+
+    pub(crate) fn uncapped_credit(&self) -> u64 {
         Points { points: self.points, cost: self.cost }.credit(self.passed, self.seeds())
     }
 }

@@ -15,6 +15,7 @@
 //! | `safety` | the failures that violate a safety property |
 //! | `platform`, `table` | the exports, grade sheets and feedback of learning platforms |
 //! | `own_sources` | the folder for a plagiarism checker |
+//! | `private` | files that other users can't read |
 
 pub mod cli;
 pub mod grade;
@@ -25,6 +26,7 @@ mod numbered;
 mod own_sources;
 pub mod parts;
 mod platform;
+mod private;
 pub mod report;
 pub mod rules;
 mod safety;

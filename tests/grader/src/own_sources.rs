@@ -7,6 +7,7 @@
 
 use crate::lab::AnyLab;
 use crate::parts::Parts;
+use crate::private;
 use crate::submission::{AnySubmission, code_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -100,7 +101,7 @@ fn skeleton(root: &Path, lab: AnyLab, given: &[&str]) -> Result<Files, String> {
 
 /// Removes what an earlier run has written, and nothing else.
 fn clear(folder: &Path) -> io::Result<()> {
-    fs::create_dir_all(folder)?;
+    private::create_folder(folder)?;
     if !folder.join(MARKER).exists() && fs::read_dir(folder)?.next().is_some() {
         return Err(io::Error::other("it contains other files: give --sources a new folder"));
     }
@@ -114,9 +115,9 @@ fn clear(folder: &Path) -> io::Result<()> {
 
 fn save(path: &Path, text: &str) -> io::Result<()> {
     if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder)?;
+        private::create_folder(folder)?;
     }
-    fs::write(path, text)
+    private::write(path, text)
 }
 
 #[cfg(test)]

@@ -4,6 +4,9 @@ use crate::lab::{AnyLab, all_parts};
 use scenarios::catalogue::{base_of, nearest};
 use serde::{Deserialize, Serialize};
 
+/// Each extra part, and the last part of its lab.
+const EXTRAS: [(&str, &str); 3] = [("2x", "2d"), ("3x", "3b"), ("4x", "4b")];
+
 /// The parts that are graded: some or all. Serialized as a list of names, or as `null` for all.
 ///
 /// ```
@@ -53,13 +56,11 @@ impl Parts {
         all_parts().any(|part| lab.has(part) && self.has(part))
     }
 
-    /// Returns the extra parts that aren't selected, although another part of their lab is.
-    pub(crate) fn missing_extras(&self) -> Vec<&'static str> {
-        let is_of_graded_lab =
-            |part| AnyLab::all().any(|lab| lab.has(part) && self.include_any(lab));
-        all_parts()
-            .filter(|&it| it.ends_with('x') && !self.has(it) && is_of_graded_lab(it))
-            .collect()
+    /// Whether the scenarios of a part are run. Some solutions that lose data pass all but the
+    /// extra part of their lab. So that part runs whenever the lab is finished, if only for the
+    /// safety cap.
+    pub(crate) fn is_run(&self, part: &str) -> bool {
+        self.has(part) || EXTRAS.iter().any(|(extra, last)| *extra == part && self.has(last))
     }
 
     /// Returns the selected parts as text, such as `2A, 2B`, or `None` if all parts are selected.
@@ -98,14 +99,6 @@ mod tests {
         );
         let error = Parts::named(&["everything"]).unwrap_err();
         assert!(error.starts_with("there is no part `everything`: use one of 2a, "), "{error}");
-    }
-
-    #[test]
-    fn a_lab_without_its_extra_part_is_noticed() {
-        let missing = |names: &[&str]| Parts::named(names).unwrap().missing_extras();
-        assert_eq!(missing(&["3a", "3b"]), ["3x"]);
-        assert_eq!(missing(&["2a", "2x", "4b"]), ["4x"]);
-        assert!(missing(&["4a", "lock"]).is_empty() && Parts::all().missing_extras().is_empty());
     }
 
     #[test]

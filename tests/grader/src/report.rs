@@ -30,6 +30,7 @@ pub(crate) use gradescope::Visibility;
 pub(crate) use text::short;
 
 use crate::grade::AnyGrade;
+use crate::private;
 use crate::score::Scored;
 use std::fs;
 use std::io;
@@ -67,7 +68,7 @@ pub(crate) fn as_text(result: &Scored) -> String {
 pub(crate) fn write_hidden(out: &Path, result: &Scored) -> io::Result<()> {
     let path = out.join(hidden::path(&result.folder));
     match hidden::text(&result.grade) {
-        Some(text) => fs::write(path, text),
+        Some(text) => private::write(&path, text),
         None if path.exists() => fs::remove_file(path),
         None => Ok(()),
     }
@@ -94,10 +95,10 @@ fn write_all(folder: &Path, files: &[(&str, String)]) -> io::Result<()> {
     let named = |path: &Path, error: &io::Error| {
         io::Error::new(error.kind(), format!("{}: {error}", path.display()))
     };
-    fs::create_dir_all(folder).map_err(|error| named(folder, &error))?;
+    private::create_folder(folder).map_err(|error| named(folder, &error))?;
     for (name, text) in files {
         let path = folder.join(name);
-        fs::write(&path, text).map_err(|error| named(&path, &error))?;
+        private::write(&path, text).map_err(|error| named(&path, &error))?;
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ pub enum Allow {
     Threads,
     /// Global variables, through which simulated servers can share state without messages
     Statics,
-    /// Hidden seeds on a system without a complete sandbox, where submissions could read them
+    /// --seeds-file on a system without a complete sandbox, where submissions could read the seeds
     Unconfined,
     /// Use of the reference solution of the graded lab
     Reference,

@@ -111,6 +111,8 @@ impl SandboxedBuild {
     ) -> io::Result<Self> {
         let folder = shared.join(std::process::id().to_string());
         fs::create_dir_all(folder.join("empty"))?;
+        // It will have the students' sources.
+        crate::private::claim_folder(&folder)?;
         let (root, shared) = (root.canonicalize()?, shared.canonicalize()?);
         let folder = folder.canonicalize()?;
         remove_leftovers(&shared)?;

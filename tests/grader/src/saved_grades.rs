@@ -1,6 +1,7 @@
 //! Saves finished grades, so that an interrupted batch can continue.
 
 use crate::grade::AnyGrade;
+use crate::private;
 use labrpc::Fingerprint;
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -30,7 +31,7 @@ impl SavedGrades {
     /// Ignores grades by a different version of the grader or of `judge`. With `ignore`, ignores all grades.
     pub fn open(out: &Path, judge: &Path, ignore: bool) -> io::Result<Self> {
         let folder = out.join(FOLDER);
-        fs::create_dir_all(&folder)?;
+        private::claim_folder(&folder)?;
         let mut program = Fingerprint::default();
         program.bytes(&fs::read(std::env::current_exe()?)?);
         program.bytes(&fs::read(judge)?);
@@ -51,7 +52,7 @@ impl SavedGrades {
     pub(crate) fn save_any(&self, name: &str, key: u64, grade: &AnyGrade) -> io::Result<()> {
         let saved = SavedGrade { key, program: self.program, grade: grade.clone() };
         let unfinished = self.folder.join(format!("{name}.half"));
-        fs::write(&unfinished, serde_json::to_vec(&saved)?)?;
+        private::write(&unfinished, serde_json::to_vec(&saved)?)?;
         fs::rename(unfinished, self.file(name))
     }
 

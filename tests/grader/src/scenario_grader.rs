@@ -206,6 +206,7 @@ pub fn ungraded(scenario: &Scenario) -> ScenarioGrade {
         passed: 0,
         not_run: 0,
         failures: Vec::new(),
+        lost_to_cap: 0,
     }
 }
 

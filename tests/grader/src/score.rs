@@ -1,17 +1,18 @@
 //! The final points of a submission, after the weights, the safety cap and the late penalty.
 
-use crate::grade::{AnyGrade, AnyLabGrade};
+use crate::grade::{AnyGrade, AnyLabGrade, ScenarioGrade};
 use crate::lab::AnyLab;
 use crate::late::{Late, LocalTime};
 use crate::report::{points, short};
 use crate::safety::{self, Violation};
+use handout::SafetyCap;
 use std::collections::BTreeMap;
 
 /// 100%, in hundredths of a percent.
 pub const ALL: u64 = 10_000;
 
-/// How a teacher turns grades into final points. The default changes no points.
-#[derive(Clone, Debug, Default)]
+/// How a teacher turns grades into final points. The default applies only the safety cap.
+#[derive(Clone, Debug)]
 pub struct Scoring {
     /// The scenarios that all students have to pass, without results. If there are none, each
     /// submission is measured against its own labs.
@@ -26,6 +27,35 @@ pub struct Scoring {
     pub max_penalty: u64,
 }
 
+impl Default for Scoring {
+    fn default() -> Self {
+        Self {
+            assignment: Vec::new(),
+            weights: BTreeMap::new(),
+            safety_cap: SafetyCap::default().percent(),
+            daily_penalty: 0,
+            max_penalty: 0,
+        }
+    }
+}
+
+/// Lowers points in proportion, so that they add up to exactly `limit`, unless they are below it.
+/// Rounds the running sums, so that neighbours get the same total whether they are grouped or not.
+fn scale_down(credits: &[u64], limit: u64) -> Vec<u64> {
+    let total: u64 = credits.iter().sum();
+    if total <= limit {
+        return credits.to_vec();
+    }
+    let (mut scaled, mut sum, mut given) = (Vec::new(), 0, 0);
+    for credit in credits {
+        sum += u128::from(*credit);
+        let due = (sum * u128::from(limit) / u128::from(total)) as u64;
+        scaled.push(due - given);
+        given = due;
+    }
+    scaled
+}
+
 /// When a submission was handed in.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HandIn {
@@ -38,8 +68,8 @@ pub struct HandIn {
 #[derive(Clone, Debug)]
 pub struct PartScore {
     pub part: String,
-    /// The points that the scenarios have reached.
-    raw_credit: u64,
+    /// The points reached, after the weight and the cap.
+    pub credit: u64,
     /// The possible points of the scenarios.
     raw_points: u64,
     /// The possible points after the weight.
@@ -49,11 +79,6 @@ pub struct PartScore {
 impl PartScore {
     fn weigh(&self, hundredths: u64) -> u64 {
         (hundredths * self.points).checked_div(self.raw_points).unwrap_or(0)
-    }
-
-    /// Returns the points reached after the weight.
-    pub fn credit(&self) -> u64 {
-        self.weigh(self.raw_credit)
     }
 }
 
@@ -70,11 +95,22 @@ pub struct LabCap {
 }
 
 impl LabCap {
-    fn of(lab: &AnyLabGrade, parts: &[PartScore], percent: u64) -> Option<Self> {
+    /// Caps a lab if it has violated safety. Its parts and its scenarios lose points in proportion,
+    /// so that no report has numbers that add up to more than the cap.
+    fn apply(lab: &mut AnyLabGrade, parts: &mut [PartScore], percent: u64) -> Option<Self> {
         let violation = safety::violations(lab).into_iter().next()?;
-        let parts = parts.iter().filter(|it| lab.lab.has(&it.part));
-        let limit = parts.clone().map(|it| it.points).sum::<u64>() * percent / 100;
-        let deducted = parts.map(PartScore::credit).sum::<u64>().saturating_sub(limit);
+        let credits: Vec<u64> = lab.scenarios.iter().map(ScenarioGrade::credit).collect();
+        let capped = scale_down(&credits, u64::from(lab.points()) * percent);
+        for (scenario, capped) in lab.scenarios.iter_mut().zip(capped) {
+            scenario.lost_to_cap = scenario.credit() - capped;
+        }
+        let parts: Vec<_> = parts.iter_mut().filter(|it| lab.lab.has(&it.part)).collect();
+        let limit = parts.iter().map(|it| it.points).sum::<u64>() * percent / 100;
+        let credits: Vec<u64> = parts.iter().map(|it| it.credit).collect();
+        for (part, capped) in parts.into_iter().zip(scale_down(&credits, limit)) {
+            part.credit = capped;
+        }
+        let deducted = credits.iter().sum::<u64>().saturating_sub(limit);
         Some(Self { lab: lab.lab, violation, percent, limit, deducted })
     }
 
@@ -83,7 +119,9 @@ impl LabCap {
         let Violation { property, scenario, seed } = &self.violation;
         let effect = match self.deducted {
             0 => "It isn't above this cap".to_string(),
-            deducted => format!("This cap costs {} points", points(deducted)),
+            deducted => {
+                format!("This cap costs {} points, which all scenarios share", points(deducted))
+            }
         };
         format!(
             "Lab {} violates safety ({property}: {scenario}, {seed}), so it gets at most {}% of \
@@ -131,15 +169,20 @@ impl Scoring {
         }
         let labs = if self.assignment.is_empty() { &grade.labs } else { &self.assignment };
         let mut parts = self.parts_of(labs);
-        for scenario in grade.labs.iter().flat_map(|lab| &lab.scenarios) {
-            if let Some(part) = parts.iter_mut().find(|it| it.part == scenario.part) {
-                part.raw_credit += scenario.credit();
-            }
+        for scenario in grade.labs.iter_mut().flat_map(|lab| &mut lab.scenarios) {
+            scenario.lost_to_cap = 0;
+        }
+        for part in &mut parts {
+            let all = grade.labs.iter().flat_map(|lab| &lab.scenarios);
+            let own = all.filter(|it| it.part == part.part);
+            part.credit = part.weigh(own.map(ScenarioGrade::credit).sum());
         }
         let penalty = hand_in.late.days().saturating_mul(self.daily_penalty).min(self.max_penalty);
         let mut caps = Vec::new();
         if let Some(percent) = self.safety_cap {
-            caps.extend(grade.labs.iter().filter_map(|lab| LabCap::of(lab, &parts, percent)));
+            for lab in &mut grade.labs {
+                caps.extend(LabCap::apply(lab, &mut parts, percent));
+            }
         }
         let score = Score { parts, safety_cap: self.safety_cap, caps, hand_in, penalty };
         Scored { folder: folder.to_string(), grade, score }
@@ -157,7 +200,7 @@ impl Scoring {
             let part = scenarios[0].part.clone();
             let raw_points = scenarios.iter().map(|it| 100 * u64::from(it.points)).sum();
             let points = self.weights.get(&part).copied().unwrap_or(raw_points);
-            parts.push(PartScore { part, raw_credit: 0, raw_points, points });
+            parts.push(PartScore { part, credit: 0, raw_points, points });
         }
         parts
     }
@@ -165,7 +208,7 @@ impl Scoring {
 
 impl Score {
     fn before_penalty(&self) -> u64 {
-        self.parts.iter().map(PartScore::credit).sum::<u64>() - self.above_caps()
+        self.parts.iter().map(|it| it.credit).sum()
     }
 
     /// Returns the points that the safety cap takes, in hundredths.
@@ -188,6 +231,13 @@ impl Score {
         self.parts.iter().find(|it| it.part == part).map_or(hundredths, |it| it.weigh(hundredths))
     }
 
+    /// Returns the points of each scenario of a lab, after the weights and the cap.
+    pub fn of_scenarios(&self, lab: &AnyLabGrade) -> Vec<u64> {
+        let weighted = lab.scenarios.iter().map(|it| self.weigh(&it.part, it.uncapped_credit()));
+        let cap = self.caps.iter().find(|it| it.lab == lab.lab);
+        scale_down(&weighted.collect::<Vec<_>>(), cap.map_or(u64::MAX, |it| it.limit))
+    }
+
     /// Whether a weight changes the points of a part.
     pub fn is_weighted(&self) -> bool {
         self.parts.iter().any(|it| it.points != it.raw_points)
@@ -207,9 +257,9 @@ impl Score {
     /// Lists the points of the parts: `2A 12.00 of 20, 2B 30.00 of 30`.
     pub fn by_part(&self) -> String {
         let text = |it: &PartScore| {
-            format!("{} {} of {}", it.part.to_uppercase(), points(it.credit()), short(it.points))
+            format!("{} {} of {}", it.part.to_uppercase(), points(it.credit), short(it.points))
         };
-        self.parts.iter().map(text).collect::<Vec<_>>().join(", ")
+        self.parts.iter().filter(|it| it.raw_points > 0).map(text).collect::<Vec<_>>().join(", ")
     }
 
     /// Returns sentences for the student about the caps, the attempt and the penalty.

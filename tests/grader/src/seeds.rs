@@ -29,7 +29,7 @@ impl Seeds {
             }
         }
         if visible == 0 && hidden.is_empty() {
-            return Err("there are no seeds: set --visible or --seeds-file".to_string());
+            return Err("there are no seeds: raise --visible or --hidden".to_string());
         }
         Ok(Self { visible, hidden })
     }

@@ -7,6 +7,7 @@ use crate::grade::{AnyGrade, AnyLabGrade, Reason, ScenarioGrade, Stage, Stopped}
 use crate::judge_process::JudgeProcess;
 use crate::lab::AnyLab;
 use crate::parts::Parts;
+use crate::private;
 use crate::rules::{Allow, Rules};
 use crate::sandboxed_build::{BuildError, COMPILE_TIME, SandboxedBuild};
 use crate::scenario_grader::{ScenarioGrader, ungraded};
@@ -119,6 +120,7 @@ impl AnyGrader<'_> {
         } else {
             grades.extend(self.run(&grader, others, remarks)?);
         }
+        remove_unselected_points(&mut grades, &self.rules.parts);
         draw_failures(&process, &mut grades, folder)?;
         fs::remove_file(&process.program)?;
         Ok(AnyLabGrade { lab, scenarios: grades })
@@ -206,8 +208,8 @@ fn draw_failures(
             facts.text += &calls.join("\n");
         }
         let file = format!("pictures/{name}-{seed}.html");
-        fs::create_dir_all(folder.join("pictures"))?;
-        fs::write(folder.join(&file), response.text)?;
+        private::create_folder(&folder.join("pictures"))?;
+        private::write(&folder.join(&file), response.text)?;
         facts.picture = Some(file);
     }
     Ok(())
@@ -238,14 +240,59 @@ fn skipped(rules: &Rules, scenario: &Scenario) -> ScenarioGrade {
 /// Returns the grade of a lab that isn't run.
 pub(crate) fn skipped_lab(rules: &Rules, lab: AnyLab) -> AnyLabGrade {
     let scenarios = scenarios(lab, &rules.parts);
-    AnyLabGrade { lab, scenarios: scenarios.iter().map(|it| skipped(rules, it)).collect() }
+    let mut scenarios: Vec<_> = scenarios.iter().map(|it| skipped(rules, it)).collect();
+    remove_unselected_points(&mut scenarios, &rules.parts);
+    AnyLabGrade { lab, scenarios }
 }
 
-/// Returns the graded scenarios of a lab.
+/// Takes the points from the scenarios that run only for the safety cap.
+fn remove_unselected_points(grades: &mut [ScenarioGrade], parts: &Parts) {
+    for grade in grades {
+        if !parts.has(&grade.part) {
+            grade.points = 0;
+        }
+    }
+}
+
+/// Returns the scenarios of a lab that the grader runs.
 fn scenarios(lab: AnyLab, parts: &Parts) -> Vec<Scenario> {
     let is_graded = |scenario: &Scenario| {
         let (name, part) = (scenario.name, base_of(scenario.part));
-        lab.has(part) && parts.has(part) && points::of(name).is_some()
+        lab.has(part) && parts.is_run(part) && points::of(name).is_some()
     };
     scenarios_of_labs().into_iter().filter(is_graded).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::seeds::Seeds;
+    use process::child::Limits;
+    use std::time::Duration;
+
+    /// Returns the parts of a lab that the grader runs, with their points.
+    fn points_of(lab: AnyLab, names: &[&str]) -> String {
+        let rules = Rules {
+            seeds: Seeds::new(1, Vec::new()).unwrap(),
+            parts: Parts::named(names).unwrap(),
+            allowed: [].into(),
+            limits: Limits { cpu: Duration::ZERO, real: Duration::ZERO, memory: 0 },
+            budget: Duration::ZERO,
+        };
+        let mut parts = Vec::new();
+        for part in skipped_lab(&rules, lab).scenarios.chunk_by(|a, b| a.part == b.part) {
+            let points: u32 = part.iter().map(|it| it.points).sum();
+            parts.push(format!("{}={points}", part[0].part));
+        }
+        parts.join(" ")
+    }
+
+    #[test]
+    fn a_finished_lab_meets_its_extra_part_even_if_that_has_no_points() {
+        assert_eq!(points_of(AnyLab::Lab2, &["2a", "2b"]), "2a=15 2b=25");
+        assert_eq!(points_of(AnyLab::Lab2, &["2c", "2d"]), "2c=20 2d=15 2x=0");
+        assert_eq!(points_of(AnyLab::Lab2, &["2d", "2x"]), "2d=15 2x=25");
+        assert_eq!(points_of(AnyLab::Lab3, &["3a", "3b"]), "3a=40 3b=35 3x=0");
+        assert_eq!(points_of(AnyLab::Lab4B, &["4b"]), "4b=55 4x=0");
+    }
 }

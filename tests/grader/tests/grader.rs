@@ -66,7 +66,7 @@ fn wrong_arguments_are_refused() {
     refused(&["nowhere"], "nowhere doesn't exist");
     refused(&[&other, &other], "have the same name, `one`");
     refused(&[&one, "--handout", &other], "has no handout.toml");
-    refused(&[&one, "--visible", "0"], "there are no seeds");
+    refused(&[&one, "--visible", "0", "--hidden", "0"], "there are no seeds");
     refused(&[&one, "--seeds-file", "/nowhere"], "can't use /nowhere");
     refused(&[&one, "--allow", "everything"], "reference");
     refused(&[&one, "--parts", "2a,2e"], "there is no part `2e`: use one of 2a, 2b");
@@ -173,8 +173,9 @@ fn grade_all() {
     let seeds = folder.path().join("seeds");
     fs::write(&seeds, HIDDEN.join("\n")).unwrap();
     let grade = |out: &Path, paths: &[PathBuf], more: &[&str]| {
-        let mut command = command(&["--visible", "2", "--cpu", "2", "--seeds-file"]);
-        command.arg(&seeds).arg("--out").arg(out).args(more).args(paths);
+        // The table shows what the scenarios find, so it has no cap.
+        let mut command = command(&["--visible", "2", "--cpu", "2", "--safety-cap", "100"]);
+        command.arg("--seeds-file").arg(&seeds).arg("--out").arg(out).args(more).args(paths);
         let (status, stdout, stderr) = run(command);
         assert_eq!(status, Some(0), "{stdout}\n{stderr}");
         assert!(!stderr.contains("sandbox is incomplete"), "{stderr}");

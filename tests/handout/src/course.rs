@@ -126,12 +126,15 @@ fn known(names: &[String], all: &[&str], complaint: &str) -> Result<Vec<String>,
 pub struct SafetyCap(u8);
 
 impl SafetyCap {
-    /// The cap of a new hand-out.
-    pub const OF_NEW_COURSE: Self = Self(70);
-
     /// Returns the percentage, or `None` for 100%, which caps nothing.
     pub fn percent(self) -> Option<u64> {
         (self.0 < 100).then_some(self.0.into())
+    }
+}
+
+impl Default for SafetyCap {
+    fn default() -> Self {
+        Self(70)
     }
 }
 

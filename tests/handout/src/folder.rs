@@ -15,7 +15,8 @@ const RECORD: &str = "handout.toml";
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Record {
     /// Only the value in the teacher's copy counts. `lab run --graded` reads the student's copy.
-    safety_cap: Option<SafetyCap>,
+    #[serde(default)]
+    safety_cap: SafetyCap,
     /// What the hand-out has.
     pub course: Course,
     /// The checksum of each file outside the labs' folders.
@@ -49,9 +50,9 @@ impl Record {
         Ok(toml::from_str(text)?)
     }
 
-    /// Returns the safety cap in percent, if the course has one.
+    /// Returns the safety cap in percent, or `None` if the course has turned it off.
     pub fn safety_cap(&self) -> Option<u64> {
-        self.safety_cap?.percent()
+        self.safety_cap.percent()
     }
 }
 
@@ -79,7 +80,6 @@ pub fn write(
             folder.display()
         ));
     }
-    let old_cap = old.as_ref().map_or(Some(SafetyCap::OF_NEW_COURSE), |it| it.safety_cap);
     let old = old.unwrap_or_default();
     if let Some(lab) = old.course.given.iter().find(|it| !course.gives(it)) {
         return Err(format!(
@@ -99,8 +99,8 @@ pub fn write(
     let has_folder = |lab: &&String| folder.join("docs/labs").join(lab).exists();
     let kept_labs = course.labs.iter().filter(has_folder).cloned().collect();
     let mut written = Written { kept_labs, ..Written::default() };
-    let mut record =
-        Record { safety_cap: cap.or(old_cap), course: course.clone(), files: BTreeMap::new() };
+    let safety_cap = cap.unwrap_or(old.safety_cap);
+    let mut record = Record { safety_cap, course: course.clone(), files: BTreeMap::new() };
     for (name, bytes) in files {
         let is_in =
             |labs: &[String]| labs.iter().any(|it| name.starts_with(&format!("docs/labs/{it}/")));

@@ -25,8 +25,8 @@ pub fn write(root: &Path, course: &Course, folder: &Path) -> Result<Written, Str
     write_with_cap(root, course, folder, None)
 }
 
-/// Does the same, and sets the safety cap. With `None`, a new hand-out gets
-/// [`SafetyCap::OF_NEW_COURSE`], and an earlier one keeps its cap, or stays without a cap.
+/// Does the same, and sets the safety cap. With `None`, a hand-out keeps the cap that it has, and
+/// otherwise gets 70%.
 pub fn write_with_cap(
     root: &Path,
     course: &Course,

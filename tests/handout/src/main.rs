@@ -20,8 +20,8 @@ struct Arguments {
     /// The solutions of these labs, so that later labs don't need the student's own: lab2 (or raft), rsm, lab4a
     #[arg(long, value_name = "LABS", value_delimiter = ',')]
     give: Vec<String>,
-    /// Highest percentage of a lab's points after a violation of safety; 100 is no cap [default: 70
-    /// in a new folder, otherwise unchanged]
+    /// Highest percentage of a lab's points after a violation of safety; 100 is no cap [default:
+    /// that of the folder, otherwise 70]
     #[arg(long, value_name = "PERCENT")]
     safety_cap: Option<SafetyCap>,
 }
@@ -68,8 +68,8 @@ fn run(Arguments { folder, year, mut labs, give, safety_cap }: Arguments) -> Res
     }
     if let Some(percent) = Record::read(&folder)?.and_then(|it| it.safety_cap()) {
         println!(
-            "A lab that violates safety gets at most {percent}% of its points, if you grade with \
-             --handout. --safety-cap changes that."
+            "A lab that violates safety gets at most {percent}% of its points. --safety-cap \
+             changes that."
         );
     }
     if !written.kept_labs.is_empty() {

@@ -180,7 +180,7 @@ fn the_next_lab_overwrites_no_work() {
 }
 
 #[test]
-fn only_a_new_hand_out_gets_a_safety_cap() {
+fn a_hand_out_has_a_safety_cap_unless_it_is_turned_off() {
     let temporary = tempfile::tempdir().unwrap();
     let (folder, path) = (temporary.path(), temporary.path().join("handout.toml"));
     let cap = || handout::Record::read(folder).unwrap().unwrap().safety_cap();
@@ -188,7 +188,7 @@ fn only_a_new_hand_out_gets_a_safety_cap() {
     let record = fs::read_to_string(&path).unwrap();
     assert!(record.contains("\nsafety_cap = 70\n"), "{record}");
     // Version 0.5.0 wrote no such line.
-    for (line, expected) in [("", None), ("safety_cap=55 # ours", Some(55))] {
+    for (line, expected) in [("", Some(70)), ("safety_cap=55 # ours", Some(55))] {
         fs::write(&path, record.replace("safety_cap = 70", line)).unwrap();
         expect(folder, "--labs lab3", true, "has the labs");
         assert_eq!(cap(), expected);

@@ -31,7 +31,11 @@ pub struct Arguments {
     /// and its safety cap applies
     #[arg(long, value_name = "DIR")]
     pub handout: Option<PathBuf>,
-    /// File with hidden seeds, one number per line; `-` reads standard input
+    /// Number of hidden seeds to draw if there is no --seeds-file. Later runs with the same --out
+    /// reuse them
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    pub hidden: u16,
+    /// File with hidden seeds of your own, one number per line; `-` reads standard input
     #[arg(long, value_name = "FILE")]
     pub seeds_file: Option<PathBuf>,
     /// Number of public seeds, which are 0 to N-1
@@ -73,7 +77,7 @@ pub struct Arguments {
     #[arg(help_heading = POINTS)]
     pub weights: Vec<Weight>,
     /// Highest percentage of a lab's points after a violation of safety; 100 is no cap [default:
-    /// that of --handout, otherwise no cap]
+    /// that of --handout, otherwise 70]
     #[arg(long, value_name = "PERCENT", help_heading = POINTS)]
     pub safety_cap: Option<SafetyCap>,
     /// Percentage of its points that a late submission loses for each begun day

@@ -49,9 +49,9 @@ impl Assignment {
             );
         }
         let handout = handout(arguments)?;
-        let safety_cap = match arguments.safety_cap {
-            Some(cap) => cap.percent(),
-            None => handout.as_ref().and_then(Record::safety_cap),
+        let safety_cap = match (arguments.safety_cap, &handout) {
+            (None, Some(handout)) => handout.safety_cap(),
+            (cap, _) => cap.unwrap_or_default().percent(),
         };
         let scoring = Scoring {
             safety_cap,
@@ -188,7 +188,7 @@ mod tests {
             path.display().to_string()
         };
         let student = copy("student", "safety_cap = 99");
-        let (new, old) = (copy("new", "safety_cap = 70"), copy("old", ""));
+        let (new, old) = (copy("new", "safety_cap = 60"), copy("old", ""));
         let cap = |options: &[&str]| {
             let arguments = Arguments::parse_from([&["grader", &student], options].concat());
             let sources = sources(&arguments).unwrap();
@@ -197,9 +197,9 @@ mod tests {
                 Assignment::new(&arguments, &sources, &names, &rules, &Selection::default());
             found.unwrap().scoring.safety_cap
         };
-        assert_eq!(cap(&[]), None);
-        assert_eq!(cap(&["--handout", &old]), None);
-        assert_eq!(cap(&["--handout", &new]), Some(70));
+        assert_eq!(cap(&[]), Some(70));
+        assert_eq!(cap(&["--handout", &old]), Some(70));
+        assert_eq!(cap(&["--handout", &new]), Some(60));
         assert_eq!(cap(&["--safety-cap", "50%"]), Some(50));
         assert_eq!(cap(&["--handout", &new, "--safety-cap", "100"]), None);
     }

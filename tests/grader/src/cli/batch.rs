@@ -5,6 +5,7 @@ use super::assignment::Assignment;
 use crate::Stopwatch;
 use crate::grade::AnyGrade;
 use crate::platform::{Origin, feedback, sheet};
+use crate::private;
 use crate::report::{self, Extras};
 use crate::rules::Rules;
 use crate::sandboxed_build::SandboxedBuild;
@@ -97,20 +98,17 @@ impl Batch<'_> {
         let mut extras = Extras { files: Vec::new(), notes };
         if let Some(sheet) = &self.assignment.sheet {
             let filled = sheet.fill(results);
-            fs::write(out.join(sheet::FILE), filled.bytes)?;
+            private::write(&out.join(sheet::FILE), filled.bytes)?;
             extras.files.push(sheet::FILE);
             extras.notes.extend(filled.notes);
         }
         if let Some(bytes) = feedback::archive(out, self.sources, results)? {
-            fs::write(out.join(feedback::FILE), bytes)?;
+            private::write(&out.join(feedback::FILE), bytes)?;
             extras.files.push(feedback::FILE);
         }
         let capped = results.iter().filter(|it| it.score.above_caps() > 0).count();
         if capped > 0 {
-            extras.notes.push(format!(
-                "submissions that lose points to the safety cap: {capped}; in grades.csv, use the \
-                 column `final`"
-            ));
+            extras.notes.push(format!("submissions that lose points to the safety cap: {capped}"));
         }
         extras.notes.extend(outdated_uploads(out, &extras.files));
         for Source { name, origin, .. } in self.sources {
@@ -194,7 +192,7 @@ fn clear_results(folder: &Path) -> io::Result<()> {
     if has_results {
         fs::remove_dir_all(folder)?;
     }
-    fs::create_dir_all(folder)
+    private::claim_folder(folder)
 }
 
 /// Returns a progress bar on standard error. The bar is hidden if standard error isn't a terminal.

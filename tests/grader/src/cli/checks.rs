@@ -15,14 +15,14 @@ const LATER_LANDLOCK: [(&str, &str); 3] =
 /// Says what this kernel's Landlock lacks. That needs no build.
 ///
 /// # Errors
-/// If there is none, and there are hidden seeds.
-pub fn check_kernel(rules: &Rules) -> Result<(), String> {
+/// If there is none, and the teacher has given hidden seeds.
+pub fn check_kernel(arguments: &Arguments) -> Result<(), String> {
     let version = landlock_version();
     let lacks = LATER_LANDLOCK.iter().skip(usize::from(version).saturating_sub(2));
     let lacks: Vec<_> =
         lacks.map(|(what, linux)| format!("{what} (since Linux {linux})")).collect();
     if version == 0 {
-        return accept(&["there is no Landlock, which needs Linux 5.13 with `landlock` in /sys/kernel/security/lsm".into()], rules);
+        return accept(&["there is no Landlock, which needs Linux 5.13 with `landlock` in /sys/kernel/security/lsm".into()], arguments);
     }
     if !lacks.is_empty() {
         eprintln!(
@@ -102,8 +102,13 @@ fn real_path(path: &Path) -> PathBuf {
 /// Warns if the sandbox is incomplete on this system.
 ///
 /// # Errors
-/// If the sandbox is incomplete and there are hidden seeds, which submissions could then read.
-pub fn check_sandbox(build: &SandboxedBuild, rules: &Rules) -> Result<(), String> {
+/// If the sandbox is incomplete and the teacher has given hidden seeds, which submissions could
+/// then read.
+pub fn check_sandbox(
+    arguments: &Arguments,
+    build: &SandboxedBuild,
+    rules: &Rules,
+) -> Result<(), String> {
     let process = JudgeProcess {
         program: build.base_program(),
         folder: build.empty_folder(),
@@ -117,14 +122,16 @@ pub fn check_sandbox(build: &SandboxedBuild, rules: &Rules) -> Result<(), String
     let mut missing = response.missing;
     // `check_kernel` has said that.
     missing.retain(|it| landlock_version() > 0 || !it.starts_with("Landlock"));
-    accept(&missing, rules)
+    accept(&missing, arguments)
 }
 
-fn accept(all_missing: &[String], rules: &Rules) -> Result<(), String> {
+fn accept(all_missing: &[String], arguments: &Arguments) -> Result<(), String> {
     for missing in all_missing {
         eprintln!("warning: the sandbox is incomplete: {missing}; see docs/learn/GRADING.md");
     }
-    if all_missing.is_empty() || rules.seeds.hidden() == 0 || rules.allow(Allow::Unconfined) {
+    // Seeds that the grader has drawn serve only this batch, and are no worse than public ones.
+    let has_secret = arguments.seeds_file.is_some();
+    if all_missing.is_empty() || !has_secret || arguments.allow.contains(&Allow::Unconfined) {
         return Ok(());
     }
     Err("submissions could read the hidden seeds: use --allow unconfined to accept that".into())

@@ -55,6 +55,7 @@ fn results(sources: &[Source]) -> Vec<Scored> {
     let mut results = Vec::new();
     for (at, source) in (0..).zip(sources) {
         let scenario = ScenarioGrade {
+            lost_to_cap: 0,
             name: "one_2a".into(),
             part: "2a".into(),
             about: String::new(),

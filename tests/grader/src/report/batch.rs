@@ -3,7 +3,7 @@
 use super::hidden;
 use super::page::{address, frame, text};
 use super::text::{Verdict, clean, points, scenarios, short, was_run};
-use crate::grade::{AnyGrade, ScenarioGrade};
+use crate::grade::AnyGrade;
 use crate::lab::{AnyLab, all_parts};
 use crate::late::Late;
 use crate::scenario_grader::TESTED_LESS;
@@ -22,9 +22,9 @@ pub struct Extras {
     pub notes: Vec<String>,
 }
 
-/// Returns a table in the format of RFC 4180: name, status, points, possible points, and the points
-/// of each graded part. The field of a part that wasn't submitted is empty. If there are weights,
-/// a safety cap, late submissions or attempts, columns about the final points follow.
+/// Returns a table in the format of RFC 4180: name, status, final points, possible points, and the
+/// points of each graded part before a late penalty. The field of a part that wasn't submitted is
+/// empty. If there are weights, a safety cap, late submissions or attempts, their columns follow.
 pub fn csv(results: &[Scored]) -> String {
     let mut out = "submission,status,points,of".to_string();
     let parts = parts(results);
@@ -41,10 +41,10 @@ pub fn csv(results: &[Scored]) -> String {
     }
     out += "\r\n";
     for Scored { grade, score, .. } in results {
-        let (name, credit) = (field(&grade.submission), points(grade.credit()));
-        let _ = write!(out, "{name},{},{credit},{}", field(&grade.status()), grade.points());
+        let (name, credit) = (field(&grade.submission), points(score.credit()));
+        let _ = write!(out, "{name},{},{credit},{}", field(&grade.status()), short(score.points()));
         for part in &parts {
-            let _ = write!(out, ",{}", of_part(grade, part).map(points).unwrap_or_default());
+            let _ = write!(out, ",{}", of_part(grade, score, part).map(points).unwrap_or_default());
         }
         if has_final {
             out += &final_fields(score);
@@ -73,16 +73,17 @@ fn final_fields(score: &Score) -> String {
 /// Returns the graded parts. Those without a number are left out unless a submission has them.
 fn parts(results: &[Scored]) -> Vec<&'static str> {
     let counts = |part: &&str| results.iter().all(|it| it.grade.parts.has(part));
-    let is_there = |part: &&str| results.iter().any(|it| of_part(&it.grade, part).is_some());
+    let is_there =
+        |part: &&str| results.iter().any(|it| of_part(&it.grade, &it.score, part).is_some());
     all_parts().filter(counts).filter(|part| !kvsrv::has_part(part) || is_there(part)).collect()
 }
 
 /// Returns the points for a part in hundredths, or `None` if it wasn't submitted.
-fn of_part(grade: &AnyGrade, part: &str) -> Option<u64> {
-    scenarios(grade)
-        .filter(|scenario| scenario.part == part)
-        .map(ScenarioGrade::credit)
-        .reduce(|a, b| a + b)
+fn of_part(grade: &AnyGrade, score: &Score, part: &str) -> Option<u64> {
+    if scenarios(grade).all(|it| it.part != part) {
+        return None;
+    }
+    score.parts.iter().find(|it| it.part == part).map(|it| it.credit)
 }
 
 /// Quotes a text as one field. A leading apostrophe keeps spreadsheets from reading it as

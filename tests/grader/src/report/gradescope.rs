@@ -4,7 +4,7 @@
 //! Gradescope uses the total `score`, not the scores of the tests, and hides it while any test is
 //! hidden. Without an explicit format, Gradescope would read the texts as HTML.
 
-use super::text::{Verdict, clean, describe, number, overview, scoring};
+use super::text::{Verdict, clean, describe, number, overview, scenarios, scoring};
 use crate::grade::{AnyGrade, ScenarioGrade};
 use crate::score::Score;
 use clap::ValueEnum;
@@ -67,7 +67,7 @@ pub fn text(grade: &AnyGrade, score: &Score, hidden: Visibility) -> String {
             name: "all seeds".to_string(),
             number: "total".to_string(),
             points: None,
-            status: if grade.credit() == 100 * u64::from(grade.points()) {
+            status: if scenarios(grade).all(|it| Verdict::of(it) == Verdict::Passed) {
                 "passed"
             } else {
                 "failed"
@@ -110,13 +110,14 @@ fn on_public_seeds(grade: &AnyGrade) -> AnyGrade {
 fn tests(grade: &AnyGrade, score: Option<&Score>, visibility: Visibility) -> Vec<Test> {
     let mut tests = Vec::new();
     for lab in &grade.labs {
+        let credits = score.map(|it| it.of_scenarios(lab)).unwrap_or_default();
         for (at, scenario) in lab.scenarios.iter().enumerate() {
             let before = lab.scenarios[..at].iter().filter(|it| it.part == scenario.part).count();
             let suffix = if score.is_some() { "" } else { " (public seeds)" };
             tests.push(Test {
                 name: clean(&scenario.name) + suffix,
                 number: format!("{}.{}", clean(&scenario.part).to_uppercase(), before + 1),
-                points: score.map(|score| points(scenario, score)),
+                points: score.map(|score| points(scenario, credits[at], score)),
                 status: if Verdict::of(scenario) == Verdict::Passed { "passed" } else { "failed" },
                 output: describe(scenario),
                 visibility,
@@ -126,10 +127,10 @@ fn tests(grade: &AnyGrade, score: Option<&Score>, visibility: Visibility) -> Vec
     tests
 }
 
-fn points(scenario: &ScenarioGrade, score: &Score) -> Points {
+fn points(scenario: &ScenarioGrade, credit: u64, score: &Score) -> Points {
     let most = score.weigh(&scenario.part, 100 * u64::from(scenario.points));
     Points {
-        score: number(score.weigh(&scenario.part, scenario.credit())),
+        score: number(credit),
         max_score: if most.is_multiple_of(100) { (most / 100).into() } else { number(most).into() },
     }
 }

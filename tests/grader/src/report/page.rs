@@ -236,7 +236,7 @@ fn passed(body: &mut String, grade: &AnyGrade) {
             "<tr><td><code>{}</code></td><td>{}</td><td class=\"n\">{}</td></tr>",
             text(&scenario.name),
             text(&scenario.about),
-            scenario.points,
+            short(scenario.credit()),
         );
     }
     *body += "</tbody>\n</table>\n";

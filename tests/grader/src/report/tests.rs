@@ -31,6 +31,7 @@ fn scenario(name: &str, about: &str, points: u32, cost: u32) -> ScenarioGrade {
         passed: 30,
         not_run: 0,
         failures: Vec::new(),
+        lost_to_cap: 0,
     }
 }
 
@@ -326,8 +327,9 @@ fn names_are_quoted_in_the_table() {
         ("ü", "ü"),
     ];
     let grades = fields.map(|(name, _)| AnyGrade { submission: name.to_string(), ..nothing() });
-    let rest = ",can't be graded,0.00,0,,,,,,,,,,,\r\n";
-    let header = "submission,status,points,of,2A,2B,2C,2D,2X,3A,3B,3X,4A,4B,4X\r\n";
+    let rest = ",can't be graded,0.00,0,,,,,,,,,,,,0.00,0,,0,,0.00,\r\n";
+    let header = "submission,status,points,of,2A,2B,2C,2D,2X,3A,3B,3X,4A,4B,4X,\
+                  final,final of,days late,penalty %,attempt,lost to safety cap,violations\r\n";
     let expected = fields.iter().fold(header.to_string(), |all, (_, field)| all + field + rest);
     assert_eq!(written_batch(&grades)["grades.csv"], expected);
 }
@@ -339,8 +341,9 @@ fn the_table_has_the_points_of_each_part() {
     assert_eq!(
         rows,
         [
-            "\"alice & \"\"bob\"\"/<b>\",graded,8.43,14,7.50,0.00,,,,,,,,,0.93",
-            "'=carol,doesn't compile,0.00,5,0.00,,,,,,,,,,",
+            "\"alice & \"\"bob\"\"/<b>\",graded,8.43,14,7.50,0.00,,,,,,,,,0.93,\
+             8.43,14,,0,,0.00,election safety",
+            "'=carol,doesn't compile,0.00,5,0.00,,,,,,,,,,,0.00,5,,0,,0.00,",
         ]
     );
 }
@@ -351,9 +354,9 @@ fn only_graded_parts_are_shown() {
     grade.parts = Parts::named(&["2a", "2b"]).unwrap();
     grade.labs.truncate(1);
     let files = written_batch(std::slice::from_ref(&grade));
-    let table = "submission,status,points,of,2A,2B\r\n\
-                 \"alice & \"\"bob\"\"/<b>\",graded,7.50,13,7.50,0.00\r\n";
-    assert_eq!(files["grades.csv"], table);
+    let table = &files["grades.csv"];
+    assert!(table.starts_with("submission,status,points,of,2A,2B,final,"), "{table}");
+    assert!(table.contains(",graded,7.50,13,7.50,0.00,7.50,"), "{table}");
     let summary = &files["summary.html"];
     assert!(summary.contains(">lab 2<") && !summary.contains(">lab 3<"), "{summary}");
     for file in ["index.html", "results.json"] {

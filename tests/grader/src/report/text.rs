@@ -229,6 +229,9 @@ pub fn scoring(grade: &AnyGrade, score: &Score) -> String {
             " A lab that violates safety on any seed gets at most {percent}% of its points. A \
              timeout never counts as a violation."
         );
+        if scenarios(grade).any(|it| it.points == 0) {
+            text += " Scenarios without points count only for this cap.";
+        }
     }
     if *hidden > 0 {
         text += " For hidden seeds, only the reason of a failure is shown.";

@@ -47,6 +47,7 @@ seed 4: failed: election safety
 … and 7 more
 </failure>
 </testcase>
+<system-out>Lab 2 violates safety (election safety: re_election_2a, seed 3), so it gets at most 70% of its points, which is 9.1. It isn&#39;t above this cap.</system-out>
 </testsuite>
 <testsuite name="lab 4B" tests="1" failures="1" errors="0" skipped="0">
 <testcase classname="lab4b.4x" name="snapshot_4x">

@@ -54,6 +54,7 @@ seed 4: failed: election safety
 … and 7 more
 </failure>
 </testcase>
+<system-out>Lab 2 violates safety (election safety: re_election_2a, seed 3), so it gets at most 70% of its points, which is 9.1. It isn&#39;t above this cap.</system-out>
 </testsuite>
 <testsuite name="lab 3" tests="1" failures="0" errors="0" skipped="1">
 <testcase classname="lab3.3a" name="basic_3a">

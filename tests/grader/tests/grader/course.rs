@@ -58,7 +58,7 @@ fn copy(from: &Path, to: &Path) {
 
 /// Returns the name and the points in each row that the grader prints.
 fn points(mut grader: Command, out: &Path) -> Vec<String> {
-    grader.args(["--visible", "1", "--out"]).arg(out);
+    grader.args(["--visible", "1", "--hidden", "0", "--out"]).arg(out);
     let (status, stdout, stderr) = run(grader);
     assert_eq!(status, Some(0), "{stdout}\n{stderr}");
     let rows = stdout.lines().skip(2).filter(|line| !line.starts_with("results"));
@@ -194,7 +194,7 @@ fn the_textbook_solution_gets_all_points_from_an_autograder_that_compiles_nothin
         windows() { printf '\xef\xbb\xbf%b\r\n' "$3" | iconv -f UTF-8 -t "$2" > "source/$1"; }
         windows parts UTF-8 3a,3b,3x
         windows seeds UTF-16LE '# Hidden\r\n4711'
-        windows options UTF-16BE '--handout source --visible 0\r\n--tree source/labs'
+        windows options UTF-16BE '--visible 0\r\n--tree source/labs'
         apt-get() { :; }; curl() { :; }; cargo() { :; }
         . source/setup.sh"#;
     // All shared code is a part of `lab` or `judge`, so compiling any of it again fails. The

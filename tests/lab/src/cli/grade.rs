@@ -23,12 +23,20 @@ pub struct Grade {
 
 /// What the student's `handout.toml` says about the points after a violation of safety.
 enum Cap {
-    None,
+    /// There is no hand-out, or it sets no cap.
+    Usual,
     Percent(u64),
     Unreadable,
 }
 
+/// The cap of the grader if neither the hand-out nor an option sets one.
+const USUAL_CAP: u64 = 70;
+
 impl Cap {
+    fn percent(&self) -> u64 {
+        if let Self::Percent(percent) = self { *percent } else { USUAL_CAP }
+    }
+
     /// Reads the cap of the hand-out that contains a folder.
     fn around(folder: &Path) -> Self {
         for folder in folder.ancestors() {
@@ -38,7 +46,7 @@ impl Cap {
                 return Self::parse(&text);
             }
         }
-        Self::None
+        Self::Usual
     }
 
     /// Finds the one line, because a parser of TOML would slow down each student's first build.
@@ -47,13 +55,12 @@ impl Cap {
             let Some((key, value)) = line.split_once('=') else { continue };
             if key.trim_matches([' ', '\t', '"', '\'', '\u{feff}']) == "safety_cap" {
                 return match value.split('#').next().unwrap_or(value).trim().parse() {
-                    Ok(100) => Self::None,
-                    Ok(percent @ 0..100) => Self::Percent(percent),
+                    Ok(percent @ 0..=100) => Self::Percent(percent),
                     _ => Self::Unreadable,
                 };
             }
         }
-        Self::None
+        Self::Usual
     }
 }
 
@@ -70,7 +77,7 @@ impl Grade {
         let of_cargo = env::var_os("CARGO_MANIFEST_DIR").map(|folder| Ok(folder.into()));
         let cap = match of_cargo.unwrap_or_else(env::current_dir) {
             Ok(folder) if is_of_student => Cap::around(&folder),
-            _ => Cap::None,
+            _ => Cap::Usual,
         };
         Self {
             parts: Vec::new(),
@@ -133,14 +140,18 @@ impl fmt::Display for Grade {
         }
         let reached: u64 = self.parts.iter().map(|part| part.credit).sum();
         let possible = self.parts.iter().map(|part| part.possible).sum();
-        let credit = match self.cap {
-            Cap::Percent(cap) if self.violation.is_some() => reached.min(cap * u64::from(possible)),
-            _ => reached,
-        };
+        let percent = if self.violation.is_some() { self.cap.percent() } else { 100 };
+        let credit = reached.min(percent * u64::from(possible));
         write!(f, "Points with these seeds: {}", share(credit, possible))?;
         if self.parts.len() > 1 {
-            let describe = |it: &Part| format!("{}: {}", it.name, share(it.credit, it.possible));
-            let parts: Vec<String> = self.parts.iter().map(describe).collect();
+            // The parts share the cap in proportion, and are rounded as the grader does it.
+            let capped = |sum: u64| (sum * credit).checked_div(reached).unwrap_or(0);
+            let (mut parts, mut before) = (Vec::new(), 0);
+            for part in &self.parts {
+                let own = capped(before + part.credit) - capped(before);
+                parts.push(format!("{}: {}", part.name, share(own, part.possible)));
+                before += part.credit;
+            }
             write!(f, " ({})", parts.join(", "))?;
         }
         writeln!(f, ". Your course may add hidden seeds.")?;
@@ -148,16 +159,20 @@ impl fmt::Display for Grade {
             writeln!(f, "This lab violates safety ({violation}).")?;
         }
         match self.cap {
-            Cap::None => {}
+            Cap::Usual if self.violation.is_some() => {
+                writeln!(f, "The grader caps such a lab at {USUAL_CAP}% of its points.")?;
+            }
+            Cap::Usual | Cap::Percent(100) => {}
             Cap::Percent(cap) => {
                 writeln!(
                     f,
                     "Your course caps a lab that violates safety at {cap}% of its points."
                 )?;
             }
-            Cap::Unreadable => f.write_str(
-                "These points have no cap, because `safety_cap` in handout.toml can't be read. \
-                 Restore that file from your course's hand-out.\n",
+            Cap::Unreadable => writeln!(
+                f,
+                "These points assume a cap of {USUAL_CAP}%, because `safety_cap` in handout.toml \
+                 can't be read. Restore that file from your course's hand-out.",
             )?,
         }
         if credit < reached {
@@ -199,12 +214,27 @@ mod tests {
     }
 
     #[test]
+    fn the_cap_is_70_percent_unless_the_hand_out_sets_another() {
+        for record in ["", "# safety_cap = 90", "safety_cap = 0.9"] {
+            let text = printed(record, "log matching");
+            assert!(text.contains("seeds: 2.10 of 3") && text.contains(" 70%"), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_parts_add_up_to_the_capped_points() {
+        let parts = [("2a", 1_500, 15), ("2x", 2_400, 25)];
+        let parts = parts.map(|(name, credit, possible)| Part { name, credit, possible }).into();
+        let text = Grade { parts, violation: Some(String::new()), ..Grade::new(false) }.to_string();
+        assert!(text.contains(": 28 of 40 (2a: 10.76 of 15, 2x: 17.24 of 25)"), "{text}");
+    }
+
+    #[test]
     fn points_stay_without_a_cap_or_a_violation() {
         for (record, property, end) in [
             ("safety_cap = 70", "time limit", "at 70% of its points.\n"),
-            ("# safety_cap = 70", "log matching", "seed 7).\n"),
             ("safety_cap = 100", "log matching", "seed 7).\n"),
-            ("safety_cap = 0.7", "log matching", "from your course's hand-out.\n"),
+            ("safety_cap = 0.7", "time limit", "from your course's hand-out.\n"),
         ] {
             let text = printed(record, property);
             assert!(text.contains("seeds: 2.70 of 3") && text.ends_with(end), "{text}");

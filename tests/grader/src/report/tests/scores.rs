@@ -11,7 +11,8 @@ fn late(days: u64) -> Scored {
     grade.labs.truncate(1);
     grade.labs[0].scenarios.truncate(2);
     let weights = [("2a".to_string(), 4000)].into();
-    let scoring = Scoring { weights, daily_penalty: 1000, max_penalty: 5000, ..Scoring::default() };
+    let uncapped = Scoring { safety_cap: None, ..Scoring::default() };
+    let scoring = Scoring { weights, daily_penalty: 1000, max_penalty: 5000, ..uncapped };
     scoring.apply("folder", grade, HandIn { late: Late::Days(days), attempt: None })
 }
 
@@ -39,6 +40,7 @@ fn the_penalty_applies_after_the_weights_up_to_its_maximum() {
     assert_eq!(json("grade.json")["credit"], 7.5);
     let table = &for_teacher(late(2))["grades.csv"];
     assert!(table.contains(",4X,final,final of,days late,penalty %,attempt\r\n"), "{table}");
+    assert!(table.contains(",graded,24.00,40,30.00,"), "{table}");
     assert!(table.ends_with(",24.00,40,2,20,\r\n"), "{table}");
 }
 
@@ -113,7 +115,7 @@ fn capped(percent: u64, grade: AnyGrade) -> Scored {
 
 #[test]
 fn the_cap_lowers_only_the_lab_that_violates_safety() {
-    assert_eq!(Scored::plain(&corrupting()).score.credit(), 19_500);
+    assert_eq!(Scored::plain(&corrupting()).score.credit(), 17_000);
     for (percent, credit) in [(0, 10_000), (70, 17_000), (99, 19_500)] {
         let score = capped(percent, corrupting()).score;
         assert_eq!((score.credit(), score.points()), (credit, 20_000));
@@ -169,7 +171,7 @@ fn each_report_has_the_cap_and_its_reason() {
     let mut files = for_student(&result, Visibility::Visible);
     files.insert("text".into(), report::as_text(&result));
     let reason = "Lab 2 violates safety (log matching: one_2b, hidden seed #8), so it gets at most \
-                  70% of its points, which is 70. This cap costs 25.00 points.";
+                  70% of its points, which is 70. This cap costs 25.00 points, which all scenarios share.";
     for name in ["index.html", "junit.xml", "results.json", "text"] {
         assert!(files[name].contains(reason), "{}", files[name]);
     }
@@ -183,6 +185,74 @@ fn each_report_has_the_cap_and_its_reason() {
     assert!(files["grades.csv"].ends_with(",170.00,200,,0,,25.00,log matching\r\n"));
     assert!(files["summary.html"].contains("170.00 of 200"));
     assert!(files["summary.html"].contains("lab 2 is capped at 70 points"));
+}
+
+/// Adds up a field of each object in an array, in hundredths.
+fn sum(array: &Value, field: &str) -> i64 {
+    let numbers = array.as_array().unwrap().iter().filter_map(|it| it[field].as_f64());
+    numbers.map(|it| (it * 100.0).round() as i64).sum()
+}
+
+#[test]
+fn the_parts_and_scenarios_of_each_report_add_up_to_the_capped_points() {
+    let result = Scored::plain(&corrupting());
+    let files = for_student(&result, Visibility::AfterDueDate);
+    let json = |name: &str| serde_json::from_str::<Value>(&files[name]).unwrap();
+    assert_eq!(sum(&json("results.json")["tests"], "score"), 17_000);
+    let grade = json("grade.json");
+    assert_eq!((&grade["credit"], sum(&grade["labs"], "credit")), (&170.0.into(), 17_000));
+    assert_eq!(sum(&grade["labs"][0]["scenarios"], "credit"), 7_000);
+    assert!(files["junit.xml"].contains("18.43 of 30 points"), "{}", files["junit.xml"]);
+    assert_eq!(result.score.by_part(), "2A 51.57 of 70, 2B 18.43 of 30, 3A 100.00 of 100");
+    let text = report::as_text(&result);
+    let summary = for_teacher(result);
+    assert!(summary["grades.csv"].contains(",graded,170.00,200,51.57,18.43,"));
+    for text in files.values().chain(summary.values()).chain([&text]) {
+        assert!(!text.contains("95.0"), "{text}");
+    }
+}
+
+#[test]
+fn weighted_scenarios_add_up_to_the_capped_points() {
+    let weights = [("2a".to_string(), 1_000), ("2b".to_string(), 9_000)].into();
+    let scoring = Scoring { weights, ..Scoring::default() };
+    let result = scoring.apply("folder", corrupting(), HandIn::default());
+    let results = &for_student(&result, Visibility::Visible)["results.json"];
+    let results: Value = serde_json::from_str(results).unwrap();
+    assert_eq!((&results["score"], sum(&results["tests"], "score")), (&170.0.into(), 17_000));
+}
+
+#[test]
+fn a_scenario_without_points_caps_its_lab() {
+    let mut grade = corrupting();
+    grade.labs.truncate(1);
+    grade.labs[0].scenarios[1].points = 0;
+    assert_eq!(Scored::plain(&grade).score.by_part(), "2A 49.00 of 70");
+}
+
+#[cfg(unix)]
+#[test]
+fn other_users_can_read_no_report() {
+    use std::os::unix::fs::PermissionsExt;
+    let (out, result) = (tempfile::tempdir().unwrap(), capped(70, corrupting()));
+    let path = |name: &str| out.path().join(name);
+    // These are left from an earlier version.
+    for (folder, file) in [(".kept", ".kept/folder.txt"), ("folder", "grades.csv")] {
+        fs::create_dir(path(folder)).unwrap();
+        fs::write(path(file), "").unwrap();
+        fs::set_permissions(path(file), PermissionsExt::from_mode(0o644)).unwrap();
+    }
+    let saved = crate::saved_grades::SavedGrades::open(out.path(), &path("grades.csv"), false);
+    saved.unwrap().save_any("folder", 0, &result.grade).unwrap();
+    report::write_scored(&path("folder"), &result, Visibility::Visible).unwrap();
+    report::write_hidden(out.path(), &result).unwrap();
+    report::write_summary(out.path(), &[result], &Extras::default()).unwrap();
+    let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    assert_eq!(mode(&path(".kept")), 0o700);
+    let entries = ["", ".kept", "folder"].map(|it| fs::read_dir(path(it)).unwrap());
+    let files =
+        entries.into_iter().flatten().map(|it| it.unwrap().path()).filter(|it| it.is_file());
+    assert_eq!(files.map(|it| mode(&it)).collect::<Vec<_>>(), [0o600; 8]);
 }
 
 #[test]
