@@ -95,6 +95,6 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: |
           helm package kvraft/server/deploy/chart --destination files
-          cp kvraft/server/deploy/kubernetes.yaml files
+          cp kvraft/server/deploy/{kubernetes,backups-volume}.yaml files
           (cd files && sha256sum -- *) >SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." files/* SHA256SUMS

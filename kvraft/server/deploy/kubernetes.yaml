@@ -1,5 +1,5 @@
 # The Helm chart with its default values, as the script `render` prints it. It needs the namespace
-# kvraft and the Secret kvraft: see docs/operate/DEPLOY.md.
+# kvraft, the Secret kvraft, and backups-volume.yaml: see docs/operate/DEPLOY.md.
 # For the memory that a server needs, including for large commands, see docs/operate/CAPACITY.md.
 ---
 # A container reads these options when it starts, so a change restarts no pod.
@@ -16,7 +16,9 @@ data:
   KVRAFT_PEERS: "kvraft-0.kvraft-servers.kvraft.svc:7001,kvraft-1.kvraft-servers.kvraft.svc:7001,kvraft-2.kvraft-servers.kvraft.svc:7001"
   # The pods that `kubectl scale` may add. They must be fewer than those above.
   KVRAFT_SPARE_PEERS: "kvraft-3.kvraft-servers.kvraft.svc:7001,kvraft-4.kvraft-servers.kvraft.svc:7001"
-  KVRAFT_NEVER_EMPTY: "false"
+  # Servers without data wait for the cluster or a restore, except while the Job at this address runs.
+  KVRAFT_NEVER_EMPTY: "true"
+  KVRAFT_INIT_AT: kvraft-init.kvraft.svc:7002
   KVRAFT_CERTIFICATES: /etc/kvraft
   KVRAFT_PASSWORD_FILE: /etc/kvraft/password
 ---
@@ -203,21 +205,94 @@ spec:
             storage: "8Gi"
 ---
 apiVersion: v1
-kind: PersistentVolumeClaim
+kind: Service
 metadata:
-  name: kvraft-backups
+  name: kvraft-init
   namespace: "kvraft"
   labels:
     app.kubernetes.io/name: kvraft
     app.kubernetes.io/instance: "kvraft"
-    app.kubernetes.io/component: backups
-  annotations:
-    helm.sh/resource-policy: keep
+    app.kubernetes.io/component: init
 spec:
-  accessModes: [ReadWriteOnce]
-  resources:
-    requests:
-      storage: "10Gi"
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: "kvraft"
+    app.kubernetes.io/component: init
+  ports:
+    - { name: init, port: 7002 }
+---
+# The servers create an empty cluster only while this Job runs. It ends when the cluster answers.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: kvraft-init-db9702
+  namespace: "kvraft"
+  labels:
+    app.kubernetes.io/name: kvraft
+    app.kubernetes.io/instance: "kvraft"
+    app.kubernetes.io/component: init
+spec:
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: kvraft
+        app.kubernetes.io/instance: "kvraft"
+        app.kubernetes.io/component: init
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      restartPolicy: OnFailure
+      # Only one node can mount the volume.
+      affinity:
+        podAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: kvraft
+                  app.kubernetes.io/instance: "kvraft"
+                  app.kubernetes.io/component: backups
+      containers:
+        - name: init
+          image: "kvraft:0.8.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          args:
+            - init
+            - --remember-in=/var/backups/kvraft
+            - $(KVRAFT_PEERS)
+          envFrom:
+            - configMapRef:
+                name: kvraft
+          resources:
+            requests: { cpu: 10m, memory: 32Mi }
+          volumeMounts:
+            - { name: secrets, mountPath: /etc/kvraft, readOnly: true }
+            - { name: backups, mountPath: /var/backups/kvraft }
+      volumes:
+        - name: secrets
+          secret:
+            secretName: kvraft
+            defaultMode: 288 # 0440
+            items:
+              - { key: authority.crt, path: authority.crt }
+              - { key: password, path: password }
+        - name: backups
+          persistentVolumeClaim:
+            claimName: kvraft-backups
 ---
 # Keeps the volume mounted, so that `kubectl exec` can read the backups.
 apiVersion: apps/v1

@@ -12,9 +12,8 @@ imagePullSecrets: []
 # From 3 to 7 servers. An even number survives no more failures than the odd number below it.
 replicas: 3
 
-# Turn this on after the first start. Servers that have all lost their volumes then wait for a
-# restore, instead of creating an empty cluster.
-neverEmpty: false
+# Only the first installation creates an empty cluster. With this, even that waits for a restore.
+# neverEmpty: true
 
 # Options of `kvraft serve`, such as `plain-clients: true` or `master-names: [jobs]`.
 # If pods have only IPv6, add `listen: "[::]:7001"` and `metrics: "[::]:9001"`.

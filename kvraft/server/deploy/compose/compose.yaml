@@ -28,7 +28,9 @@ x-options: &options
   # Each server needs several times as much memory, and more for large commands. See "Memory" and
   # "Large commands" in docs/operate/CAPACITY.md.
   KVRAFT_MAX_DATA: ${KVRAFT_MAX_DATA:-1GB}
-  KVRAFT_NEVER_EMPTY: ${KVRAFT_NEVER_EMPTY:-false}
+  # Servers without data wait for the cluster or a restore, except while `kvraft init` runs below.
+  KVRAFT_NEVER_EMPTY: "true"
+  KVRAFT_INIT_AT: backups:7002
 
 x-server: &server
   <<: *container
@@ -87,19 +89,24 @@ services:
     volumes: [data-3:/var/lib/kvraft, secrets:/etc/kvraft:ro]
     ports: ["127.0.0.1:7003:7001"]
 
-  # Makes a backup whenever the latest one is a day old.
+  # Lets the servers create their cluster, unless one of its volumes shows that they have had one.
+  # Then makes a backup whenever the latest one is a day old.
   backups:
     <<: *container
     restart: unless-stopped
     depends_on:
       secrets: { condition: service_completed_successfully }
     environment: *options
-    volumes: [backups:/var/backups/kvraft, secrets:/etc/kvraft:ro]
+    volumes: [backups:/var/backups/kvraft, secrets:/etc/kvraft]
     healthcheck: { disable: true }
     entrypoint: [sh, -c]
     command:
       - |
         trap 'exit 0' TERM INT
+        if [ "${KVRAFT_NEVER_EMPTY:-}" != true ]; then
+            kvraft init --remember-in /etc/kvraft --remember-in /var/backups/kvraft "$$KVRAFT_PEERS" &
+            wait $$! || exit
+        fi
         while true; do
             if [ -z "$$(find /var/backups/kvraft -name 'kvraft-*Z.backup' -mmin -1440)" ]; then
                 kvraft backup /var/backups/kvraft --keep ${BACKUPS_TO_KEEP:-7} --verify "$$KVRAFT_PEERS" &

@@ -118,7 +118,7 @@ def back_up_and_restore():
     os.environ["BACKUP"] = wait_for("there is a second backup", lambda: backups()[1:])[0]
     run("redis-cli", "-p", "7001", "set", "greeting", "later")
     shell(block("CONTAINERS.md", "exec -T backups cat"))
-    shell(block("CONTAINERS.md", "echo KVRAFT_NEVER_EMPTY"))
+    shell(block("CONTAINERS.md", "docker volume rm kvraft_data-1"))
     expect_greeting("hello")
     say("a backup and its restore: ok")
 

@@ -120,6 +120,8 @@ def use_manifest():
     run("kubectl", "scale", "statefulset/kvraft", "--replicas=5")
     writer.check("kubectl scale to 5, with the old volumes", 5)
     writer.is_done = True
+    run("kubectl", "delete", "--filename", "kubernetes.yaml")
+    run("kubectl", "get", "pvc", "kvraft-backups")
     run("kubectl", "delete", "namespace", "kvraft")
 
 
@@ -160,7 +162,6 @@ def back_up_and_restore(writer):
     os.environ["BACKUP"] = shell(block("DEPLOY.md", "first-backup")).split()[-1]
     expect("backup_age_seconds" in connect().info("disk"), True)
     shell(block("CONTAINERS.md", "cat $BACKUP"))
-    upgrade("--set=neverEmpty=false")
     shell(block("CONTAINERS.md", "kubectl delete statefulset"))
     # The writes since the backup are lost with the volumes.
     del writer.answered[saved:]

@@ -100,6 +100,7 @@ def run_nodes():
         lines = [
             f"{it['addresses'][0]} {it['hostname']}.kvraft-servers.kvraft.svc\n" for it in endpoints("kvraft-servers")
         ]
+        lines += [f"{it['addresses'][0]} kvraft-init.kvraft.svc\n" for it in endpoints("kvraft-init")]
         # All containers mount this file. It is never empty in between.
         with open("hosts", "r+") as hosts:
             hosts.write("".join(lines).ljust(2000))

@@ -8,6 +8,8 @@ mod client;
 mod export;
 mod groups;
 mod import;
+#[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "its servers are real")]
+mod init;
 #[expect(clippy::disallowed_types, reason = "this command looks for free ports")]
 mod local;
 mod members;
@@ -52,6 +54,8 @@ enum Command {
     /// new cluster only when all servers in --peers run and have no data. The data of a server that
     /// the cluster has removed is deleted, and the server joins again.
     Start(Box<serve::Start>),
+    /// Let servers that run 'kvraft start --init-at' found a new cluster, and end when it answers
+    Init(init::Init),
     /// Show the leader, how far each server is, and the groups with their slots
     #[command(after_help = status::EXIT_STATUS)]
     Status(status::Status),
@@ -131,7 +135,7 @@ fn arguments() -> Result<Vec<OsString>, String> {
         Some("start") => serve::Start::with_config_file(arguments),
         Some(
             "status" | "backup" | "add" | "remove" | "shrink" | "lead" | "join" | "leave" | "move"
-            | "balance" | "import" | "export" | "restore",
+            | "balance" | "import" | "export" | "restore" | "init",
         ) => Ok(Access::with_variables(arguments)),
         // Only a renewal logs in. A new cluster has the variables before it has their files.
         Some("certificates") if names_cluster => Ok(Access::with_variables(arguments)),
@@ -157,6 +161,7 @@ fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
             memory::keep_returning();
             start.run(advice::admin)
         }
+        Some(Command::Init(init)) => init::run(&init),
         Some(Command::Status(status)) => return status::run(&status),
         Some(Command::Import(import)) => return import::run(&import),
         Some(Command::Export(export)) => return export::run(&export),

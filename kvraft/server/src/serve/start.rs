@@ -13,6 +13,9 @@
 //! and the runtime founds it when *all* of `--peers` have said that they are empty too. The spare
 //! servers are fewer. So if all of `--peers` were members of an earlier cluster, they were its
 //! majority, and it can't serve beside the new one.
+//!
+//! If all of them have lost their data, the new cluster would serve an empty store. With
+//! `--init-at`, a server therefore makes its offer only while `kvraft init` allows it.
 
 use super::{Serve, advice, host_and_port, logger, on_stop_request, position, variables, words};
 use kvraft_host::operator::{AdminError, MembershipClient, Unusable};
@@ -21,6 +24,8 @@ use kvraft_host::{HostError, client_name};
 use kvraft_rsm::internal::is_same_address;
 use runtime::internal::{FolderState, Identity, discard_folder};
 use runtime::{Remedy, Stopper};
+use std::io::Read;
+use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -53,9 +58,19 @@ pub struct Start {
     /// filled its data directory.
     #[arg(long)]
     never_empty: bool,
+    /// Found an empty cluster only while 'kvraft init' runs at this address.
+    ///
+    /// That command runs once, at the first installation. At all other times, the server behaves
+    /// as with --never-empty. This option overrides that one.
+    #[arg(long, value_name = "HOST:PORT")]
+    init_at: Option<String>,
 }
 
 impl Start {
+    /// What `kvraft init` sends to each server that connects. A connection alone would prove
+    /// nothing, because a proxy can accept it.
+    pub const PERMIT: &[u8; 26] = b"kvraft may found a cluster";
+
     /// Runs the server until it is told to stop. `explain` puts an error of the cluster into words.
     pub fn run(self, explain: fn(&AdminError) -> String) -> Result<(), String> {
         logger::install();
@@ -109,6 +124,8 @@ struct Starter {
     cluster: MembershipClient,
     /// Why a server with an empty data directory must not found a cluster.
     obstacle: Option<&'static str>,
+    /// The address of `kvraft init`, if the server needs its permit to found a cluster.
+    init_at: Option<String>,
     shutdown: Arc<Mutex<Shutdown>>,
     explain: fn(&AdminError) -> String,
     /// The last reason to wait that the log has.
@@ -117,7 +134,7 @@ struct Starter {
 
 impl Starter {
     fn new(start: Start, explain: fn(&AdminError) -> String) -> Result<Self, String> {
-        let Start { serve, spare_peers, never_empty } = start;
+        let Start { serve, spare_peers, never_empty, init_at } = start;
         let (peers, spares) = (words(&serve.peers), words(&spare_peers));
         if spares.len() >= peers.len() {
             return Err(format!(
@@ -132,6 +149,9 @@ impl Starter {
             for address in addresses {
                 host_and_port(address).map_err(|why| format!("{option}: {why}"))?;
             }
+        }
+        if let Some(address) = &init_at {
+            host_and_port(address).map_err(|why| format!("--init-at: {why}"))?;
         }
         let mut others = [&peers[..], &spares].concat();
         let id = serve.id.as_deref().unwrap_or_default();
@@ -149,13 +169,23 @@ impl Starter {
         }
         let obstacle = match number {
             None => Some("it is a spare server"),
-            Some(_) if never_empty => {
+            Some(_) if never_empty && init_at.is_none() => {
                 Some("it has --never-empty. 'kvraft restore' can fill the directory")
             }
             Some(_) => None,
         };
-        let (shutdown, logged) = (Arc::default(), String::new());
-        Ok(Self { serve, peers, address, number, cluster, obstacle, shutdown, explain, logged })
+        Ok(Self {
+            serve,
+            peers,
+            address,
+            number,
+            cluster,
+            obstacle,
+            init_at,
+            shutdown: Arc::default(),
+            explain,
+            logged: String::new(),
+        })
     }
 
     /// Does the next thing that the data directory needs. That can be to run the server.
@@ -243,6 +273,12 @@ impl Starter {
             self.wait("for a server that runs, but refuses it", &reasons);
         } else if let Some(obstacle) = self.obstacle {
             let event = format!("for the cluster, because it has no data, and {obstacle}");
+            self.wait(&event, &reasons);
+        } else if let Some(address) = self.init_at.as_ref().filter(|it| !has_permit(it)) {
+            let event = format!(
+                "for the cluster, because it has no data, and no 'kvraft init' at {address} allows \
+                 a new one. If all servers have lost their data, restore a backup"
+            );
             self.wait(&event, &reasons);
         } else {
             log::info!("has no data, and founds a new cluster if all of --peers have none");
@@ -339,6 +375,21 @@ impl Starter {
         }
         thread::sleep(PAUSE);
     }
+}
+
+/// Returns whether `kvraft init` answers at an address.
+#[expect(clippy::disallowed_types, reason = "it asks a real process")]
+fn has_permit(address: &str) -> bool {
+    let mut answer = [0; Start::PERMIT.len()];
+    for address in address.to_socket_addrs().into_iter().flatten() {
+        if let Ok(mut init) = std::net::TcpStream::connect_timeout(&address, PAUSE)
+            && init.set_read_timeout(Some(PAUSE)).is_ok()
+            && init.read_exact(&mut answer).is_ok()
+        {
+            return answer == *Start::PERMIT;
+        }
+    }
+    false
 }
 
 fn is_empty(folder: &Path) -> bool {

@@ -146,6 +146,40 @@ fn servers_that_must_not_be_empty_wait_for_a_restore() {
 }
 
 #[test]
+fn only_the_first_installation_founds_a_cluster() {
+    let machine = Machine::new();
+    let (address, backups) = (Machine::new().address(1), machine.path("backups"));
+    let start_all =
+        || [1, 2, 3].map(|it| start(&machine, it, &["--never-empty", "--init-at", &address]));
+    let init = format!("init --listen {address} --remember-in {backups} {}", machine.peers());
+    fails(&init, "can't use");
+    fs::create_dir(&backups).unwrap();
+    let servers = start_all();
+    expect_log(&machine, "1", "no 'kvraft init' at");
+    succeeds(&init, "The cluster runs");
+    assert!(wait_for(60, || machine.client(1).ask("SET a 1") == "OK"));
+    let file = format!("{backups}/a.backup");
+    succeeds(&format!("backup {file} {}", machine.peers()), "");
+
+    for (number, server) in (1..).zip(servers) {
+        lose_volume(&machine, number, server);
+    }
+    let servers = start_all();
+    succeeds(&init, "shows that a cluster has run");
+    // An installation of an earlier version has backups, but no marker.
+    fs::remove_file(format!("{backups}/.kvraft-has-run")).unwrap();
+    succeeds(&init, "a.backup shows that a cluster has run");
+    for number in 1..=3 {
+        expect_log(&machine, &number.to_string(), "no 'kvraft init' at");
+    }
+    for number in 1..=3 {
+        succeeds(&format!("restore {file} {}", machine.path(number)), "restored");
+    }
+    expect_data(&machine, 1);
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
 #[ignore = "long"]
 fn a_restore_does_not_get_into_a_directory_that_is_being_filled() {
     let machine = Machine::new();

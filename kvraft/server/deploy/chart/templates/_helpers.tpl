@@ -96,6 +96,17 @@ imagePullPolicy: {{ $image.pullPolicy }}
       - { key: password, path: password }
 {{- end }}
 
+{{- define "kvraft.besideBackups" -}}
+# Only one node can mount the volume.
+affinity:
+  podAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels:
+            {{- include "kvraft.labels" (list . "backups") | nindent 12 }}
+{{- end }}
+
 {{- define "kvraft.volumeClaim" -}}
 accessModes: [ReadWriteOnce]
 {{- with .className }}

@@ -1,14 +1,5 @@
 {{- if .Values.backups.enabled }}
 {{- $name := include "kvraft.name" . }}
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  {{- include "kvraft.metadata" (list . "-backups" "backups") | nindent 2 }}
-  annotations:
-    helm.sh/resource-policy: keep
-spec:
-  {{- include "kvraft.volumeClaim" .Values.backups.storage | nindent 2 }}
----
 # Keeps the volume mounted, so that `kubectl exec` can read the backups.
 apiVersion: apps/v1
 kind: Deployment
@@ -67,14 +58,7 @@ spec:
           {{- include "kvraft.pod" . | nindent 10 }}
           # A failed upload is then repeated without a further backup.
           restartPolicy: OnFailure
-          # Only one node can mount the volume.
-          affinity:
-            podAffinity:
-              requiredDuringSchedulingIgnoredDuringExecution:
-                - topologyKey: kubernetes.io/hostname
-                  labelSelector:
-                    matchLabels:
-                      {{- include "kvraft.labels" (list . "backups") | nindent 22 }}
+          {{- include "kvraft.besideBackups" . | nindent 10 }}
           {{ ternary "containers" "initContainers" (empty .Values.backups.upload) }}:
             - name: backup
               {{- include "kvraft.container" . | nindent 14 }}
