@@ -221,6 +221,13 @@ impl<C: Testbed> Script<C> {
         self.rng(|rng| rng.below(n))
     }
 
+    /// Returns random text for a value whose size a scenario checks. Each character has six bits,
+    /// so no compressor saves more than a quarter. A limit must leave room for that.
+    pub fn noise(&self, length: usize) -> String {
+        const SYMBOLS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+        self.rng(|rng| (0..length).map(|_| char::from(SYMBOLS[rng.below(64) as usize])).collect())
+    }
+
     /// Returns true with a probability of `num / den`.
     pub fn chance(&self, num: u32, den: u32) -> bool {
         self.rng(|rng| rng.chance(num, den))

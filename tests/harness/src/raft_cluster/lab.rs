@@ -39,6 +39,15 @@ impl RaftLab {
         self.below(1 << 31).to_string().into_bytes()
     }
 
+    /// Returns a command that can't be compressed. An [opaque](Self::is_opaque) Raft gets text, as
+    /// in the Go suite.
+    pub fn large_command(&self, length: usize) -> Vec<u8> {
+        if self.is_opaque() {
+            return self.noise(length).into_bytes();
+        }
+        self.rng(|rng| (0..length).map(|_| rng.below(256) as u8).collect())
+    }
+
     /// Returns whether the Raft declares a freedom, and the run isn't graded. Added in version
     /// 0.7.0.
     pub fn allows(&self, freedom: Freedom) -> bool {

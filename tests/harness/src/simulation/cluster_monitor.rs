@@ -11,7 +11,7 @@ use crate::node::Node;
 use crate::property::{NoProgress, Rule, Skipped, Unsafe};
 use crate::{Outcome, ensure};
 use labrpc::{Disk, Fingerprint, NodeId, Persister, Rng, World};
-use raft::{Index, LogId, Status};
+use raft::{Index, LogId, Status, View};
 
 /// The value of `one_in` in [`CheckedSteps::Sampled`].
 const DURABILITY_CHECKED_ONE_IN: u32 = 64;
@@ -86,7 +86,7 @@ impl Server {
         replica: &dyn Replica,
         has_parts: bool,
     ) -> Outcome {
-        let vote = DurableVote(replica.view().and_then(raft::View::voted_for));
+        let vote = DurableVote(replica.view().and_then(View::voted_for));
         if self.durable.replace(vote) == Some(vote) {
             return Ok(());
         }
@@ -276,6 +276,11 @@ impl ClusterMonitor {
         }
         server.last = Some((life, status));
         self.check_state_size(disk, id, index)?;
+        if disk.writes().count > 0
+            && let Some(view) = replica.view()
+        {
+            self.check_unpacked_size(view, disk, id, index)?;
+        }
         // In other steps, what a correct view shows doesn't change.
         let may_change = before.is_none_or(|(_, it)| it != status) || disk.writes().count > 0;
         if may_change
@@ -370,6 +375,29 @@ impl ClusterMonitor {
         Ok(())
     }
 
+    /// Checks the size of the applied commands in a log whose entries aren't records of the disk.
+    /// Such a log can be compressed, and would then pass all other checks without being trimmed.
+    fn check_unpacked_size(&self, view: &dyn View, disk: &Disk, id: NodeId, at: usize) -> Outcome {
+        let Some(limit) = self.max_raft_state else { return Ok(()) };
+        let (held, records) = (view.log(), disk.log());
+        let has_records =
+            records.end - records.start >= held.end.get().saturating_sub(held.start.get());
+        if has_records || self.tolerated == Some(Rule::StateSize.name()) {
+            return Ok(());
+        }
+        let applied = held.start.get()..held.end.get().min(self.applied(at).next().get());
+        let entries = applied.filter_map(|index| view.entry(disk, Index::new(index)));
+        let bytes: usize = entries.map(|(_, command)| command.len()).sum();
+        let max_bytes = SLACK * limit.max(1_000);
+        ensure!(
+            bytes <= max_bytes,
+            Rule::StateSize,
+            "{id}'s log has {bytes} bytes of commands that it has applied; the maximum is \
+             {max_bytes}: take snapshots earlier, and drop the entries that they cover"
+        );
+        Ok(())
+    }
+
     /// Adds an applied command or snapshot to the committed log. Fails if another command was
     /// applied at the same index before.
     fn record(
@@ -442,7 +470,7 @@ pub(super) fn persistent_state(
 ) -> PersistentState {
     let (status, view) = (replica.status(), replica.view());
     let mut entries = Fingerprint::default();
-    let log = view.map_or(Index::BEFORE_FIRST..Index::BEFORE_FIRST, raft::View::log);
+    let log = view.map_or(Index::BEFORE_FIRST..Index::BEFORE_FIRST, View::log);
     let log = log.start.max(first)..log.end;
     if let Some(view) = view {
         for index in Index::span(log.start, log.end.prev()) {
@@ -454,10 +482,10 @@ pub(super) fn persistent_state(
     }
     PersistentState {
         term: status.term,
-        voted_for: view.and_then(raft::View::voted_for),
+        voted_for: view.and_then(View::voted_for),
         last: status.last,
         log,
-        last_included: view.map_or(LogId::BEFORE_FIRST, raft::View::last_included),
+        last_included: view.map_or(LogId::BEFORE_FIRST, View::last_included),
         entries: entries.value(),
     }
 }

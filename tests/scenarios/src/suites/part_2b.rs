@@ -68,7 +68,7 @@ async fn rpc_bytes_2b(lab: RaftLab) -> Outcome {
     lab.one_number(99, lab.servers(), Retry::No).await?;
     let before = lab.bytes_total();
     for expected in 2..=11 {
-        let command: Vec<u8> = (0..5000).map(|_| b'a' + lab.below(26) as u8).collect();
+        let command = lab.large_command(5_000);
         let index = lab.one(&command, lab.servers(), Retry::No).await?;
         check_index(&lab, index, expected)?;
     }

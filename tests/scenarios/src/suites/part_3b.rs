@@ -90,11 +90,10 @@ async fn snapshot_rpc_3b(lab: KvLab) -> Outcome {
 
 async fn snapshot_size_3b(lab: KvLab) -> Outcome {
     let client = lab.client();
-    for _ in 0..200 {
-        for value in ["0", "1"] {
-            lab.put(client, "x", value).await;
-            lab.check(client, "x", value).await?;
-        }
+    for _ in 0..400 {
+        let value = lab.noise(8);
+        lab.put(client, "x", &value).await;
+        lab.check(client, "x", &value).await?;
     }
     lab.check_disks()?;
     check_snapshot_size(lab.largest_snapshot(), 800)

@@ -95,7 +95,7 @@ fn check_memory(lab: &KvsrvLab, most: usize, after: &str) -> Outcome {
 
 async fn mem_get_once(lab: KvsrvLab) -> Outcome {
     let (one, other) = (lab.client(), lab.client());
-    put(&one, "k", "x".repeat(LARGE)).await;
+    put(&one, "k", lab.noise(LARGE)).await;
     get(&one, "k").await;
     get(&other, "k").await;
     put(&one, "k", "0".into()).await;
@@ -104,7 +104,7 @@ async fn mem_get_once(lab: KvsrvLab) -> Outcome {
 
 async fn mem_put_once(lab: KvsrvLab) -> Outcome {
     let (one, other) = (lab.client(), lab.client());
-    put(&one, "k", "x".repeat(LARGE)).await;
+    put(&one, "k", lab.noise(LARGE)).await;
     put(&other, "k", "0".into()).await;
     check_memory(&lab, SLACK, "a large value was replaced")?;
     get(&one, "k").await;
@@ -113,24 +113,26 @@ async fn mem_put_once(lab: KvsrvLab) -> Outcome {
 
 async fn mem_append_once(lab: KvsrvLab) -> Outcome {
     let (one, other) = (lab.client(), lab.client());
-    append(&one, "k", "x".repeat(LARGE)).await;
-    append(&other, "k", "y".repeat(LARGE)).await;
+    append(&one, "k", lab.noise(LARGE)).await;
+    append(&other, "k", lab.noise(LARGE)).await;
     check_memory(&lab, 3 * LARGE + SLACK, "two large appends")?;
+    // A compressor stores no copy of a part of the value, so copies show only when that is gone.
+    put(&lab.client(), "k", "0".into()).await;
+    check_memory(&lab, LARGE + 2 * SLACK, "two large appends and a small put")?;
     get(&one, "k").await;
     Ok(())
 }
 
-/// Lets a hundred clients put or get the same value, and checks how much the server grows for each.
+/// Lets a hundred clients put or get a value each, and checks how much the server grows for each.
 async fn many_clients(lab: KvsrvLab, puts: bool, most_each: usize) -> Outcome {
     const CLIENTS: usize = 100;
-    let value = "x".repeat(1_000);
-    put(&lab.client(), "k", value.clone()).await;
+    let writer = lab.client();
+    put(&writer, "k", lab.noise(1_000)).await;
     let before = lab.reload();
     for _ in 0..CLIENTS {
         let client = lab.client();
-        if puts {
-            put(&client, "k", value.clone()).await;
-        } else {
+        put(if puts { &client } else { &writer }, "k", lab.noise(1_000)).await;
+        if !puts {
             get(&client, "k").await;
         }
     }
@@ -142,9 +144,12 @@ async fn many_clients(lab: KvsrvLab, puts: bool, most_each: usize) -> Outcome {
 async fn mem_many_appends_once(lab: KvsrvLab) -> Outcome {
     let client = lab.client();
     for _ in 0..100 {
-        append(&client, "k", "x".repeat(LARGE / 100)).await;
+        append(&client, "k", lab.noise(LARGE / 100)).await;
     }
     check_memory(&lab, 3 * LARGE, "a hundred appends of one client")?;
+    put(&client, "k", "0".into()).await;
+    append(&client, "k", "1".into()).await;
+    check_memory(&lab, SLACK, "the client has replaced that value, and appended to the new one")?;
     get(&client, "k").await;
     Ok(())
 }

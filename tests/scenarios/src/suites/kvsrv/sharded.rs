@@ -13,7 +13,10 @@ use kvsrv::shards::{Config, Gid, GroupReply, Shard, all_shards, shard_of};
 pub const CHANGE: u64 = 90;
 
 /// The length of values that are larger than all else that a group keeps.
-pub const LARGE: usize = 1_000;
+pub const LARGE: usize = 1_400;
+
+/// By how many bytes a move may enlarge the groups. That is less than a compressed [`LARGE`] value.
+const MAX_GROWTH: usize = 1_000;
 
 /// A store with one key in each shard that only the script writes.
 pub struct Sharded {
@@ -26,6 +29,8 @@ pub struct Sharded {
     /// The version of each key.
     version: u64,
     value_bytes: usize,
+    /// Random text that ends the [`LARGE`] value of each key, in the order of the shards.
+    noise: Vec<String>,
 }
 
 impl Sharded {
@@ -34,8 +39,10 @@ impl Sharded {
         let config = Config::first(lab.servers());
         lab.controller().init(config.clone()).await;
         let keys = all_shards().map(|shard| KvsrvLab::key_in(shard, 0)).collect();
+        let noise_bytes = if value_bytes == LARGE { LARGE } else { 0 };
+        let noise = all_shards().map(|_| lab.noise(noise_bytes)).collect();
         let (lab, client) = (lab.clone(), lab.client());
-        let mut store = Self { lab, config, client, keys, version: 0, value_bytes };
+        let mut store = Self { lab, config, client, keys, version: 0, value_bytes, noise };
         store.write_keys().await?;
         Ok(store)
     }
@@ -47,7 +54,8 @@ impl Sharded {
     }
 
     fn value(&self, key: &str, version: u64) -> String {
-        format!("{:.<1$}", format!("{key} {version}"), self.value_bytes)
+        let noise = &self.noise[self.keys.iter().position(|it| it == key).expect("a known key")];
+        format!("{:.<1$}", format!("{key} {version}{noise}"), self.value_bytes)
     }
 
     /// Gives each key a new value.
@@ -106,7 +114,7 @@ impl Sharded {
     pub async fn check_size(&self, before: usize) -> Outcome {
         let after = self.size().await;
         ensure!(
-            after < before + LARGE,
+            after < before + MAX_GROWTH,
             Rule::ShardDeleted,
             "the states of all groups had {before} bytes, and after a move they have {after}"
         );

@@ -68,7 +68,7 @@ async fn rpc_snapshots(lab: KvsrvLab) -> Outcome {
 async fn size_snapshots(lab: KvsrvLab) -> Outcome {
     let client = lab.client();
     for version in 0..100 {
-        let value = format!("{version:020}");
+        let value = lab.noise(20);
         client.write("k", &value, version).await?;
         client.check("k", &value, version + 1).await?;
     }

@@ -43,10 +43,11 @@ async fn put_concurrent_versions(lab: KvsrvLab) -> Outcome {
 
 async fn mem_put_many_clients_versions(lab: KvsrvLab) -> Outcome {
     const CLIENTS: u64 = 100;
-    let (first, value) = (lab.client(), "x".repeat(1_000));
+    let (first, mut value) = (lab.client(), lab.noise(1_000));
     first.expect(Op::put("k", &value, 0), Reply::Ok).await?;
     let before = lab.reload();
     for version in 1..=CLIENTS {
+        value = lab.noise(1_000);
         lab.client().expect(Op::put("k", &value, version), Reply::Ok).await?;
     }
     let more = lab.reload().saturating_sub(before) as u64;

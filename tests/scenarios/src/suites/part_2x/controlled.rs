@@ -169,12 +169,13 @@ impl ControlledCluster {
     }
 
     /// Submits a command to a leader, which must accept it.
-    pub fn propose(&self, leader: usize, command: &str) -> Outcome<Index> {
-        match self.lab.start(leader, command.as_bytes()) {
+    pub fn propose(&self, leader: usize, command: impl AsRef<[u8]>) -> Outcome<Index> {
+        match self.lab.start(leader, command.as_ref()) {
             Some(id) => Ok(id.index),
             None => fail!(
                 self.lab.or_unreached(NoProgress::AcceptsCommands),
-                "leader n{leader} refused {command}"
+                "leader n{leader} refused {}",
+                command.as_ref().escape_ascii()
             ),
         }
     }

@@ -144,7 +144,7 @@ async fn acknowledge_twice(cluster: &ControlledCluster) -> Outcome {
     let received = || lab.world(|world| world.traffic(id(1)).bytes);
     let (before, mut last) = (received(), Index::BEFORE_FIRST);
     for _ in 0..ENTRIES {
-        last = cluster.propose(0, &"x".repeat(BYTES))?;
+        last = cluster.propose(0, lab.large_command(BYTES))?;
         lab.sleep_ms(20).await;
     }
     cluster.wait_for_log_end(1, last).await?;

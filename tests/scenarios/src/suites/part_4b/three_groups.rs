@@ -46,7 +46,13 @@ impl ThreeGroups {
     /// Returns a value that hasn't been written before.
     pub(super) fn fresh(&self) -> String {
         self.written.set(self.written.get() + 1);
-        format!("{:.<length$}|", self.written.get(), length = self.length.saturating_sub(1))
+        let length = self.length.saturating_sub(1);
+        let mut value = self.written.get().to_string();
+        // A scenario with such large values checks sizes.
+        if self.length >= 1_000 {
+            value = format!("{value}.{}", self.lab.noise(length - value.len() - 1));
+        }
+        format!("{value:.<length$}|")
     }
 
     pub(super) async fn put(&self, key: usize) {
