@@ -50,7 +50,7 @@ fn create(folder: &Path, hosts: &BTreeMap<u16, Vec<String>>) -> Result<(), Strin
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let key = KeyPair::generate().map_err(failed)?;
     let authority = CertifiedIssuer::self_signed(authority, key).map_err(failed)?;
-    let mut files = vec![(UNFINISHED.to_string(), authority.pem(), 0o644)];
+    let mut files = vec![(UNFINISHED.to_string(), authority.pem(), Readers::All)];
     // Clients on the server's own machine use the last two names.
     let common = [ANY_SERVER, "localhost", "127.0.0.1"].map(String::from);
     for (&number, hosts) in hosts {
@@ -65,14 +65,21 @@ fn create(folder: &Path, hosts: &BTreeMap<u16, Vec<String>>) -> Result<(), Strin
         let key = KeyPair::generate().map_err(failed)?;
         let certificate = server.signed_by(&key, &authority).map_err(failed)?;
         let [certificate_file, key_file] = file_names(number);
-        files.push((certificate_file, certificate.pem(), 0o644));
-        files.push((key_file, key.serialize_pem(), 0o600));
+        files.push((certificate_file, certificate.pem(), Readers::All));
+        files.push((key_file, key.serialize_pem(), Readers::Owner));
     }
     write_all(folder, &files)
 }
 
-/// Writes files with these names, texts and modes, of which [`UNFINISHED`] is the first.
-fn write_all(folder: &Path, files: &[(String, String, u32)]) -> Result<(), String> {
+/// Who can read a file.
+#[derive(Clone, Copy)]
+enum Readers {
+    All,
+    Owner,
+}
+
+/// Writes files with these names, texts and readers, of which [`UNFINISHED`] is the first.
+fn write_all(folder: &Path, files: &[(String, String, Readers)]) -> Result<(), String> {
     let failed = |error| format!("can't write to the directory {}: {error}", folder.display());
     if folder.is_file() {
         return Err(format!("{} is a file: name a directory", folder.display()));
@@ -91,12 +98,12 @@ fn write_all(folder: &Path, files: &[(String, String, u32)]) -> Result<(), Strin
             path.display()
         ));
     }
-    for (name, text, mode) in files {
+    for (name, text, readers) in files {
         let path = folder.join(name);
         if path != unfinished {
             let _ = fs::remove_file(&path);
         }
-        write(&path, text, *mode).map_err(failed)?;
+        write(&path, text, *readers).map_err(failed)?;
     }
     fs::rename(&unfinished, &authority).map_err(failed)
 }
@@ -112,16 +119,17 @@ fn parameters(names: &[String], own_name: &str) -> Result<CertificateParams, rcg
     Ok(parameters)
 }
 
-/// Writes a file durably. `mode` says who can read it.
-fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+/// Writes a file durably.
+fn write(path: &Path, text: &str, readers: Readers) -> io::Result<()> {
     let mut options = File::options();
     // The mark of an interrupted attempt must never be missing. All other files are new.
     options.write(true).create(true).truncate(true).create_new(!path.ends_with(UNFINISHED));
     #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
-    #[cfg(not(unix))]
-    let _ = mode;
-    let mut file = options.open(path)?;
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o644);
+    let mut file = match readers {
+        Readers::All => options.open(path)?,
+        Readers::Owner => labrpc::private_file::open(path, &options)?,
+    };
     file.write_all(text.as_bytes())?;
     file.sync_all()
 }

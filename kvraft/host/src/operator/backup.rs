@@ -10,7 +10,7 @@ use crate::data_dir::JOURNAL;
 use crc32fast::Hasher;
 use kvraft_rsm::internal::OfflineState;
 use kvraft_rsm::{Restore, Service, level_of_state};
-use labrpc::Persister;
+use labrpc::{Persister, private_file};
 use raft::Index;
 use runtime::internal::{FolderState, try_fill_new_folder, wait_for_parts};
 use runtime::{Journal, mark_rejoining, mark_restored};
@@ -220,7 +220,8 @@ pub fn create_backup<T>(
         if path.to_string_lossy().ends_with(is_separator) || !path.with_file_name(".").is_dir() {
             return Err(io::Error::other("name a file in a directory that exists").into());
         }
-        let mut file = create_secret(unfinished)?;
+        let mut file =
+            private_file::open(unfinished, File::options().write(true).create_new(true))?;
         let value = write(&mut file, unfinished)?;
         file.sync_all()?;
         drop(file);
@@ -269,14 +270,6 @@ fn delete_unfinished(path: &Path, min_age: Duration) {
             let _ = fs::remove_file(entry.path());
         }
     }
-}
-
-/// Creates a file that other users can't read.
-fn create_secret(path: &Path) -> io::Result<File> {
-    let mut options = File::options();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.write(true).create_new(true).open(path)
 }
 
 /// Returns a function that puts the reason why a file can't be restored into a sentence.

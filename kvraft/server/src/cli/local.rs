@@ -260,7 +260,10 @@ fn start(
 ) -> Result<Child, String> {
     let start = || {
         runtime::create_folder(folder)?;
-        let log = File::options().create(true).append(true).open(folder.join("log"))?;
+        let log = labrpc::private_file::open(
+            &folder.join("log"),
+            File::options().create(true).append(true),
+        )?;
         let mut server = Command::new(env::current_exe()?);
         // These servers have only the options below.
         let options = env::vars_os().map(|(name, _)| name).filter(|name| {

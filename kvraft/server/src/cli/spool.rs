@@ -91,10 +91,7 @@ pub fn with_input<T>(
     let spool = Spool::new()?;
     let copy = spool.file();
     let name = copy.display().to_string();
-    let mut options = File::options();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let copied = options.write(true).create_new(true).open(&copy);
+    let copied = labrpc::private_file::create(&copy);
     copied.and_then(|mut copy| io::copy(&mut io::stdin().lock(), &mut copy)).map_err(|error| {
         format!("can't copy standard input to {name}: {error}. TMPDIR can name another directory")
     })?;

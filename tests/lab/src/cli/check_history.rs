@@ -10,7 +10,7 @@ use linearizability::{
 use serde::Serialize;
 use std::fmt;
 use std::fs;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -117,7 +117,10 @@ pub fn check_history(arguments: &Arguments, console: &mut Console<'_>) -> Result
     };
     if let (Some(path), Some(violation)) = (&arguments.html, violation) {
         let page = html(&Kv, &history, violation);
-        fs::write(path, page).map_err(|error| cannot_write(path, &error))?;
+        // The history may be that of a real store.
+        let file = labrpc::private_file::create(path);
+        let written = file.and_then(|mut file| file.write_all(page.as_bytes()));
+        written.map_err(|error| cannot_write(path, &error))?;
     }
     if arguments.json {
         writeln!(console.out, "{}", object(&report, history.len()))?;

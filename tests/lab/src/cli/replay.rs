@@ -100,7 +100,7 @@ pub fn replay(
     {
         return Err(bad("--from must be before --until".to_string()));
     }
-    let files = Files::create(arguments)?;
+    let files = Files::create(arguments, |path| File::create(path))?;
     let to_stdout = files.are_none();
     let record_states = files.page.is_some() || arguments.timeline.is_some();
     let options = Options { trace: Trace::all(), record_states, ..Options::default() };
@@ -144,12 +144,12 @@ struct Files<'a> {
 }
 
 impl<'a> Files<'a> {
-    fn create(arguments: &'a Arguments) -> Result<Self, Stop> {
+    fn create(arguments: &'a Arguments, create: CreateFile) -> Result<Self, Stop> {
         Ok(Self {
-            text: OutputFile::create(arguments.trace.as_deref())?,
-            json: OutputFile::create(arguments.json_trace.as_deref())?,
-            history: OutputFile::create(arguments.history.as_deref())?,
-            page: OutputFile::create(arguments.html.as_deref())?,
+            text: OutputFile::create(arguments.trace.as_deref(), create)?,
+            json: OutputFile::create(arguments.json_trace.as_deref(), create)?,
+            history: OutputFile::create(arguments.history.as_deref(), create)?,
+            page: OutputFile::create(arguments.html.as_deref(), create)?,
         })
     }
 
@@ -301,6 +301,9 @@ fn summary(report: &Report) -> String {
     )
 }
 
+/// Creates a file, and decides who can read it.
+type CreateFile = fn(&Path) -> io::Result<File>;
+
 /// A file that is created before the run, so that a wrong path is reported at once.
 struct OutputFile<'a> {
     path: &'a Path,
@@ -308,9 +311,9 @@ struct OutputFile<'a> {
 }
 
 impl<'a> OutputFile<'a> {
-    fn create(path: Option<&'a Path>) -> Result<Option<Self>, Stop> {
+    fn create(path: Option<&'a Path>, create: CreateFile) -> Result<Option<Self>, Stop> {
         let Some(path) = path else { return Ok(None) };
-        let file = File::create(path).map_err(|error| cannot_write(path, &error))?;
+        let file = create(path).map_err(|error| cannot_write(path, &error))?;
         Ok(Some(Self { path, file }))
     }
 

@@ -35,7 +35,7 @@ pub fn replay(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, St
         Ok((path.strip_prefix(folder).unwrap_or(path).display().to_string(), bytes))
     };
     let recordings = files.iter().map(read).collect::<Result<Vec<_>, Stop>>()?;
-    let outputs = Files::create(arguments)?;
+    let outputs = Files::create(arguments, labrpc::private_file::create)?;
 
     let time = |nanos: Option<u64>| nanos.map(Duration::from_nanos);
     let period = (arguments.from.is_some() || arguments.until.is_some()).then(|| {

@@ -14,9 +14,10 @@ use kvraft_server::serve::Serve;
 use kvraft_server::{BackupWriter, Running};
 use kvraft_store::slots::{SLOTS, slot_of};
 use kvraft_store::{OVERHEAD, Store};
+use labrpc::private_file;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufWriter, Write};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
@@ -117,7 +118,9 @@ impl Share {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(|it| failed(it.to_string()))?;
         let password = u128::from_le_bytes(random).to_string();
-        fs::write(path("password"), &password).map_err(|it| failed(it.to_string()))?;
+        let file = private_file::create(&path("password"));
+        let written = file.and_then(|mut file| file.write_all(password.as_bytes()));
+        written.map_err(|it| failed(it.to_string()))?;
         let address = free_address().map_err(|it| failed(it.to_string()))?;
         let mut options = Vec::from(OPTIONS.map(OsString::from));
         options.push(format!("--peers={address}").into());
@@ -129,7 +132,7 @@ impl Share {
 }
 
 fn save(state: OfflineState<Store>, file: &Path) -> io::Result<()> {
-    let mut writer = BackupWriter::new(BufWriter::new(File::create(file)?), 1)?;
+    let mut writer = BackupWriter::new(BufWriter::new(private_file::create(file)?), 1)?;
     state.save(|part| writer.add(part))?;
     writer.finish()?.flush()
 }
