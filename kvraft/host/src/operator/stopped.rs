@@ -25,13 +25,13 @@ pub struct BackupReport {
     /// Whether the directories are a majority, so that no answered write is missing. It is false if
     /// there are `losses`.
     pub has_majority: bool,
-    /// What the backup lacks because of damage, in sentences for people. Empty if it is complete.
+    /// What the backup lacks or may lack, in sentences for people. Empty if it is complete.
     pub losses: Vec<String>,
     /// What else the operator should know, such as damage that has cost nothing.
     pub notes: Vec<String>,
 }
 
-/// What to do if a backup would lack data that the directories once had.
+/// What to do if a backup may lack acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnLoss {
     /// Write no backup.
@@ -53,6 +53,17 @@ pub fn report_cluster<S: Service>(
 ) {
     report.has_majority &= latest.has_majority;
     report.losses.extend(latest.loss.clone());
+    if latest.has_majority || latest.loss.is_some() {
+        report.notes.extend_from_slice(&latest.doubts);
+    } else {
+        let mut sentences = vec![format!(
+            "these data directories are no majority of their cluster, so acknowledged writes after \
+             log entry {} may be missing",
+            latest.folder.replica.last().index
+        )];
+        sentences.extend_from_slice(&latest.doubts);
+        report.losses.push(sentences.join(". "));
+    }
     report.notes.extend_from_slice(&latest.notes);
     if let Some(first) = state.skipped.first() {
         report.notes.push(format!(
@@ -98,6 +109,8 @@ pub struct LatestDataDir {
     pub loss: Option<String>,
     /// The damage that has cost nothing, as far as can be known.
     notes: Vec<String>,
+    /// Why some directories don't count for a majority.
+    doubts: Vec<String>,
 }
 
 struct DataDir {
@@ -152,7 +165,7 @@ impl LatestDataDir {
         // The log of a removed server may end before its removal, and list an earlier majority.
         let is_removed = best.identity.as_ref().is_some_and(|it| it.standing.is_removed);
         let has_majority = !is_removed && best.has_majority_among(&folders);
-        let (mut lost, mut notes) = (Vec::new(), Vec::new());
+        let (mut lost, mut notes, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
         for folder in &folders {
             if folder.end.is_none_or(|end| end > last) && !has_majority {
                 lost.push(folder);
@@ -162,7 +175,7 @@ impl LatestDataDir {
                 );
             }
             if folder.end.is_some() && !folder.is_end_proven && !has_majority {
-                notes.push(format!(
+                doubts.push(format!(
                     "{} doesn't count for a majority: its file 'synced' doesn't tell where its log \
                      ended",
                     folder.path.display()
@@ -170,14 +183,20 @@ impl LatestDataDir {
             }
         }
         if is_removed {
-            notes.push(format!(
+            doubts.push(format!(
                 "{} is of a server that its cluster has removed. It lacks all writes since then, \
                  so it may be months old. If you can, name the directories of the last members",
                 best.path.display()
             ));
         }
         let loss = (!lost.is_empty()).then(|| describe_loss(&lost, last.index));
-        Self { folder: folders.pop().expect("a cluster has a folder"), has_majority, loss, notes }
+        Self {
+            folder: folders.pop().expect("a cluster has a folder"),
+            has_majority,
+            loss,
+            notes,
+            doubts,
+        }
     }
 
     /// Returns its path.

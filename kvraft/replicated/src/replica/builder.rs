@@ -233,12 +233,12 @@ pub fn restore<M: Machine>(
 }
 
 /// Makes a backup from the folders of stopped servers, as when a majority is gone for good. Returns
-/// whether they are a majority. If not, answered operations may be missing. Operations without an
-/// answer may be in it. The folders are only read.
+/// true: the backup has all answered operations. Operations without an answer may be in it too. The
+/// folders are only read.
 ///
 /// # Errors
 /// If a folder is in use or of another cluster, if the file exists or can't be written, or if
-/// damage would cost operations: see [`salvage_folders`].
+/// operations may be missing, as without a majority: see [`salvage_folders`].
 #[doc(alias = "data directory")]
 pub fn backup_folders<M: Machine>(
     backup: impl AsRef<Path>,
@@ -254,8 +254,8 @@ pub fn backup_folders<M: Machine>(
     Ok(report.has_majority)
 }
 
-/// Does what [`backup_folders`] does, but saves the state before the damage if the folders have no
-/// complete state. The report says what is lost.
+/// Does what [`backup_folders`] does, but also if the folders are damaged, or are no majority.
+/// The report says what is lost.
 #[doc(alias = "data directory")]
 pub fn salvage_folders<M: Machine>(
     backup: impl AsRef<Path>,

@@ -36,12 +36,16 @@ Exit status:
   0  the backup is written
   1  no backup is written, or it is, but an old one can't be deleted
   2  an option is wrong
-  3  with --salvage: the backup is written, but lacks data";
+  3  the backup is written, but may lack data: with --salvage, or with --keep if the cluster is new
+     to the directory and has less than half of the keys of the backup before";
 
 const LACKS_DATA: u8 = 3;
 
 const NO_LEADER: &str = "these servers know no leader that answers, so the backup could lack the \
     latest writes. See 'kvraft status'. If a majority is gone for good, use --folder";
+
+const HAS_LOST_GROUP: &str = "has lost its data: a store takes it for one of its groups, but it \
+    knows of none. See 'kvraft status'";
 
 /// The time between two checks of a server.
 const WAIT: Duration = Duration::from_millis(50);
@@ -80,8 +84,8 @@ pub struct Backup {
     /// read
     #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["named", "cluster"])]
     folder: Vec<PathBuf>,
-    /// With --folder: if files are damaged or a group is missing, save what is left, and say what
-    /// is lost
+    /// With --folder: if the directories are no majority, files are damaged or a group is missing,
+    /// save what is left, and say what is lost
     #[arg(long, requires = "folder", conflicts_with = "named")]
     salvage: bool,
     #[command(flatten)]
@@ -109,7 +113,13 @@ pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
     if let Some(spool) = &spool {
         spool.send()?;
     }
-    report_success(&saved.servers, &servers.access)?;
+    let seems_emptied = match &series {
+        Some(series) => series.warn_if_emptied(&saved.groups),
+        None => false,
+    };
+    if !seems_emptied {
+        report_success(&saved.servers, &servers.access)?;
+    }
     if spool.is_none() {
         show_size(&file)?;
     }
@@ -117,7 +127,7 @@ pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
         series.delete_old(&saved.groups, saved.previous)?;
     }
     let lacks_data = saved.report.is_some_and(|report| !report.losses.is_empty());
-    Ok(if lacks_data { ExitCode::from(LACKS_DATA) } else { ExitCode::SUCCESS })
+    Ok(if lacks_data || seems_emptied { ExitCode::from(LACKS_DATA) } else { ExitCode::SUCCESS })
 }
 
 /// The address of a server, and its answer to `INFO`.
@@ -188,21 +198,16 @@ fn show_report(report: &BackupReport) {
     for note in &report.notes {
         warn(&format!("{note}."));
     }
-    if !report.losses.is_empty() {
-        warn("The backup lacks data:");
-        for loss in &report.losses {
-            warn(&format!("- {loss}."));
-        }
-    } else if report.has_majority {
+    if report.losses.is_empty() {
         warn(
             "These folders are a majority, so the backup has all writes that were answered before \
              their servers stopped.",
         );
     } else {
-        warn(
-            "These folders are no majority, so answered writes may be missing. If there are more, \
-             name them too.",
-        );
+        warn("The backup lacks data:");
+        for loss in &report.losses {
+            warn(&format!("- {loss}."));
+        }
     }
 }
 
@@ -218,6 +223,9 @@ fn save_store(file: &mut File, backup @ Backup { servers, .. }: &Backup) -> Resu
     servers.compare(saved.iter().map(|it| (&it.0, &it.1))).map_err(io::Error::other)?;
     if let Some((server, _)) = saved.iter().find(|it| !it.1.contains_key("leader_id")) {
         return Err(Stop::Fail(format!("{server} isn't a kvraft server")));
+    }
+    if let Some((server, _)) = saved.iter().find(|it| number(&it.1, "taken_for_group") == Some(1)) {
+        return Err(Stop::Fail(format!("{server} {HAS_LOST_GROUP}")));
     }
     let known: Vec<_> =
         saved.iter().filter(|it| has_groups(&it.1)).map(|it| it.0.clone()).collect();

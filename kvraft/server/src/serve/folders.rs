@@ -26,7 +26,7 @@ pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(),
 }
 
 /// Makes a backup from the data directories of stopped servers, as when a majority is gone for
-/// good. Returns whether they are a majority. If not, answered operations may be missing. The
+/// good. Returns true: the backup has all answered operations. The
 /// directories are only read. `service` must be in its initial state.
 ///
 /// `kvraft backup --folder` reads only the key/value store. A service of your own needs a program
@@ -34,7 +34,7 @@ pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(),
 ///
 /// # Errors
 /// If a directory is in use, or of another cluster or service, if the file exists or can't be
-/// written, or if damage would cost operations: see [`salvage_folders`].
+/// written, or if operations may be missing, as without a majority: see [`salvage_folders`].
 #[doc(alias = "data directory")]
 pub fn backup_folders<S: Service>(
     file: &Path,
@@ -49,11 +49,11 @@ pub fn backup_folders<S: Service>(
     Ok(report.has_majority)
 }
 
-/// Does what [`backup_folders`] does, but saves the state before the damage if the directories have
-/// no complete state. The report says what is lost.
+/// Does what [`backup_folders`] does, but also if the directories are damaged, or are no
+/// majority. The report says what is lost.
 ///
 /// # Errors
-/// As [`backup_folders`], but damage is an error only if it leaves no state at all.
+/// As [`backup_folders`], but a loss is an error only if it leaves no state at all.
 #[doc(alias = "data directory")]
 pub fn salvage_folders<S: Service>(
     file: &Path,

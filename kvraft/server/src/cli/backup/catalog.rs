@@ -47,6 +47,12 @@ impl Entry {
         }
         entry
     }
+
+    /// Returns the number of keys in all databases.
+    pub fn keys(&self) -> u64 {
+        let counts = self.sizes.iter().filter(|(unit, _)| unit.starts_with("keys"));
+        counts.fold(0, |sum, (_, keys)| sum.saturating_add(*keys))
+    }
 }
 
 /// Returns `None` if the directory has no catalog yet.

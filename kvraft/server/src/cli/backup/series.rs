@@ -44,6 +44,26 @@ impl Series {
         Ok(Self { folder: folder.into(), keep, next, _lock: lock })
     }
 
+    /// Warns, and returns true, if the new backup may be of the wrong cluster, or of one that has
+    /// lost its disks: it is the first of its store, and the one before has over twice the keys.
+    pub fn warn_if_emptied(&self, groups: &[Info]) -> bool {
+        // `delete_old` reports a catalog that can't be read.
+        let catalog = catalog::read(&self.folder).ok().flatten().unwrap_or_default();
+        let new = Entry::of(groups);
+        let is_first = catalog.values().all(|it| it.ids.is_disjoint(&new.ids));
+        let Some((name, previous)) = catalog.last_key_value() else { return false };
+        let seems_emptied = is_first && new.keys() < previous.keys().div_ceil(2);
+        if seems_emptied {
+            warn(&format!(
+                "this backup has {} keys, but {name} has {} and is of another cluster. Check that \
+                 the addresses are right, and that the servers haven't lost their data",
+                new.keys(),
+                previous.keys()
+            ));
+        }
+        seems_emptied
+    }
+
     /// Deletes the oldest backups of a store, once the new one is written. `groups` describe the
     /// store, and `previous` is the time of its last backup before this one.
     pub fn delete_old(

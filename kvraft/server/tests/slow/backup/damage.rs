@@ -6,7 +6,7 @@
 use super::folders::{contents, copy_folder, load_backup, spoil};
 use kvraft::rsm::{ClientId, Manifest, Once, OnceOp, Seq, Service, SessionId};
 use kvraft::store::{Command, Store};
-use kvraft_server::{backup_folders, salvage_folders};
+use kvraft_server::{BackupReport, backup_folders, salvage_folders};
 use labrpc::{Persister, Rng};
 use raft::LogId;
 use runtime::{Journal, JournalOptions};
@@ -142,6 +142,11 @@ fn name_server(folder: &Path, number: u16) {
     fs::write(folder.join("cluster"), text).unwrap();
 }
 
+/// Returns whether a backup lacks only what the other servers of the three may have.
+fn has_all_of_its_server(report: &BackupReport) -> bool {
+    matches!(&report.losses[..], [loss] if loss.contains("are no majority"))
+}
+
 /// Damages a file, and returns what it has done.
 fn damage(folder: &Path, rng: &mut Rng) -> String {
     let files = Vec::from_iter(contents(folder));
@@ -210,7 +215,7 @@ fn a_damaged_directory_gives_a_state_that_existed_and_admits_each_loss() {
                     );
                     "nothing"
                 }
-                Ok(report) if report.losses.is_empty() => {
+                Ok(report) if has_all_of_its_server(report) => {
                     // Without `synced`, nothing shows that a log has lost its end.
                     let (state, is_blind) = (take_state(), faults.len() > 1 && has_hit("synced"));
                     assert!(state == last || is_blind && states.contains(&state), "{context}");
@@ -223,17 +228,17 @@ fn a_damaged_directory_gives_a_state_that_existed_and_admits_each_loss() {
                 }
             };
             *outcomes.entry(outcome).or_insert(0) += 1;
-            let is_saved = backup_folders(&file, &[&bad], Store::default()).is_ok();
-            assert_eq!(is_saved, outcome == "complete", "{context}: {salvaged:?}");
-            assert_eq!(fs::remove_file(&file).is_ok(), is_saved, "{context}");
+            assert!(backup_folders(&file, &[&bad], Store::default()).is_err(), "{context}");
+            assert!(!file.exists(), "{context}");
 
             match backup_folders(&file, &[&bad, &good], Store::default()) {
                 Ok(_) => assert!(take_state() == last, "{context}: the complete one must win"),
                 Err(why) => {
                     // The two are no majority, and the damaged log may have been the longer one.
                     let hides_end = outcome != "complete" && why.contains("number is unknown");
+                    let lacks_proof = has_hit("synced") && why.contains("doesn't count");
                     let is_foreign = has_hit("cluster") || is_other_format(&why);
-                    assert!(hides_end || is_foreign, "{context}: {why}");
+                    assert!(hides_end || lacks_proof || is_foreign, "{context}: {why}");
                 }
             }
             assert!(contents(&bad) == before, "{context}");
@@ -276,7 +281,10 @@ fn the_log_replaces_a_damaged_snapshot_if_it_still_has_all_entries() {
     drop(server);
     fs::write(folder.join("parts-00000002"), "noise").unwrap();
     let report = salvage_folders(&file, &[&folder], Store::default()).unwrap();
-    assert!(report.losses.is_empty() && report.notes[0].contains("parts-00000002"), "{report:?}");
+    assert!(
+        has_all_of_its_server(&report) && report.notes[0].contains("parts-00000002"),
+        "{report:?}"
+    );
     assert!(state_of(&load_backup(&file)[0]) == last);
 }
 
@@ -293,7 +301,7 @@ fn entries_that_servers_skip_are_skipped_unless_they_are_most_of_the_log() {
     let last = server.state();
     drop(server);
     let report = salvage_folders(&one, &[&folder], Store::default()).unwrap();
-    assert!(report.losses.is_empty() && report.notes[0].ends_with("entry 2"), "{report:?}");
+    assert!(has_all_of_its_server(&report) && report.notes[0].ends_with("entry 2"), "{report:?}");
     assert!(state_of(&load_backup(&one)[0]) == last);
 
     let mut journal = Journal::open(&folder, JournalOptions { segment_bytes: 1024 }).unwrap();
