@@ -321,9 +321,9 @@ pub trait Consensus: Sized + Clone {
     }
 
     /// Removes the entries that the snapshot covers, except for those from `keep_from` on, and
-    /// those of [`Config::snapshot_tail`].
+    /// those of [`Config::snapshot_tail`]. Without `keep_from`, removes all of them.
     #[doc(hidden)]
-    fn trim_tail(&mut self, _cx: &mut Context<'_, Self::Message>, _keep_from: Index) {}
+    fn trim_tail(&mut self, _cx: &mut Context<'_, Self::Message>, _keep_from: Option<Index>) {}
 
     /// Returns the memory that `Serialize` leaves out, for a recording. It is empty until a
     /// membership change has been tried, so recordings without one keep their format.

@@ -13,10 +13,10 @@ use crate::contacts::Trouble;
 use crate::encodings::TRY_AGAIN;
 use crate::router::Sender;
 use crate::visits::Visitor;
-use crate::{Answer, Ask, Member, Name, Request, membership, routed_form};
+use crate::{Answer, Ask, Cx, Member, Name, Request, membership, routed_form};
 use kvraft_rsm::internal::Envelope;
-use kvraft_rsm::{ClientId, Gateway, OnceOp, Seq, SessionId};
-use kvraft_store::group::{GroupOp, Route};
+use kvraft_rsm::{ClientId, Gateway, Once, OnceOp, Seq, SessionId};
+use kvraft_store::group::{GroupOp, Membership, Route};
 use kvraft_store::internal::describe_route;
 use kvraft_store::slots::slot_of_database;
 use kvraft_store::{Command, Response, Store};
@@ -73,6 +73,14 @@ pub trait MemberExt {
 
     /// Ends the writes under way without an answer, because a freeze has outlasted their deadline.
     fn expire_writes<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant);
+
+    /// Lets the groups forget the results that this server has received, if that is due. Returns
+    /// when to call this again.
+    fn forget_delivered<R: Consensus>(
+        &mut self,
+        gateway: &mut Gateway<Store, R>,
+        cx: &mut Cx<'_, R>,
+    ) -> Option<Instant>;
 
     /// Returns whether the calls since the last [`advance`](Member::advance) have left something to
     /// send or to take.
@@ -185,6 +193,25 @@ impl MemberExt for Member {
         self.router.expire_writes(now, &mut self.rpcs);
         self.pins.expire(&mut self.rpcs, &mut self.finished);
         self.rpcs.close_abandoned(gateway);
+    }
+
+    #[inline]
+    fn forget_delivered<R: Consensus>(
+        &mut self,
+        gateway: &mut Gateway<Store, R>,
+        cx: &mut Cx<'_, R>,
+    ) -> Option<Instant> {
+        if self.router.delivered.next_wakeup()? <= cx.now {
+            let me = membership(gateway).map(Membership::me);
+            for ((group, client), seq) in self.router.delivered.take(cx.now) {
+                if Some(group) == me {
+                    gateway.forget_result(cx, client, seq);
+                } else if let Some(op) = Once::<Store>::forget(client, seq) {
+                    self.rpcs.tell(&self.view, group, op);
+                }
+            }
+        }
+        self.router.delivered.next_wakeup()
     }
 
     fn has_work(&self, now: Instant) -> bool {

@@ -16,6 +16,7 @@
 //! | `failure_detector` | finds the groups that don't answer, so their commands fail at once |
 //! | `condition` | what clients can expect, for monitoring |
 //! | `router` | splits a client's command, and finds the groups for its parts |
+//! | `delivered` | the results that the groups can forget |
 //! | `pins` | takes a write to the one group that its client has named |
 //! | `visits` | requests that wait at a server of a database's group, for waiters and subscribers |
 //! | `mover` | lets a leader move slots and their databases to where the plan wants them |
@@ -45,6 +46,7 @@
 pub mod admin;
 mod condition;
 mod contacts;
+mod delivered;
 mod encodings;
 mod failure_detector;
 #[doc(hidden)]
@@ -299,6 +301,10 @@ impl Member {
             Ask::Sizes { with_slots } => Answer::Sizes(
                 Sizes::of(gateway.server().service().service(), &*cx.disk, with_slots).into(),
             ),
+            Ask::Do(op) if Once::<Store>::is_forget(&op) => {
+                gateway.forget_result(cx, op.session.client, op.seq);
+                TRY_AGAIN
+            }
             // An honest sender repeats its request, and surveys bring its count here meanwhile.
             Ask::Do(op) if op.session.since > self.writes(gateway).saturating_add(MAX_LEAD) => {
                 self.view.is_urgent = true;
@@ -399,7 +405,7 @@ impl Member {
         self.view.contacts.suspects.extend(gateway.leader().is_none().then_some(me));
         self.detector.advance(cx.now, &mut self.view, &mut self.rpcs);
         while let Some(ended) = self.rpcs.next_finished() {
-            let Ended { id, caller, group, outcome, deadline, was_sent } = ended;
+            let Ended { id, caller, group, outcome, deadline, was_sent, write } = ended;
             if matches!(outcome, Outcome::Done(_)) {
                 self.detector.on_answer(group, &mut self.rpcs);
                 if matches!(caller, Caller::Check) {
@@ -414,6 +420,7 @@ impl Member {
                 }
                 Caller::Client(session) => {
                     self.router.extend(session, deadline);
+                    self.router.note_result(cx.now, session, group, write, &outcome);
                     self.router.on_outcome(cx, &mut self.view, (session, id), outcome);
                 }
                 Caller::Mover(lane) => self.mover.on_outcome(cx, lane, outcome),

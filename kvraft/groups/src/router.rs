@@ -7,16 +7,17 @@
 //!
 //! A command for a whole database has one slot, so it is never split.
 
+use super::delivered::Delivered;
 use super::encodings::Outcome;
 use super::failure_detector::FailureDetector;
 use super::rpcs::{Caller, Rpcs, deadline, put_off};
 use super::view::View;
 use kvraft_rsm::internal::Envelope;
-use kvraft_rsm::{self as rsm, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
+use kvraft_rsm::{self as rsm, ClientId, Finished, NoAnswer, Once, OnceOp, Seq, SessionId};
 use kvraft_store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED};
 use kvraft_store::internal::{Walk, Walked};
 use kvraft_store::slots::{SLOTS, Slot, slot_of, slot_of_database};
-use kvraft_store::{Command, DATABASES, Response};
+use kvraft_store::{Command, DATABASES, Response, Store};
 use labrpc::{Context, Instant};
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,6 +37,7 @@ pub(super) struct Router {
     due: BTreeSet<(Instant, usize)>,
     /// The [kept](Sender::Server) jobs that have ended without an answer.
     unanswered: BTreeMap<usize, Box<Job>>,
+    pub delivered: Delivered,
 }
 
 /// Who has started a command.
@@ -212,6 +214,23 @@ impl Router {
         }
         if job.pieces.is_empty() {
             self.due.insert((cx.now, session));
+        }
+    }
+
+    /// Notes the result of a write, unless a client can ask for it again in a session of its own.
+    pub fn note_result(
+        &mut self,
+        now: Instant,
+        session: usize,
+        group: GroupId,
+        write: Option<(ClientId, Seq)>,
+        outcome: &Outcome,
+    ) {
+        if let (Some((client, seq)), Outcome::Done(response)) = (write, outcome)
+            && client.get() == self.first_id.wrapping_add(session as u64)
+            && Once::<Store>::can_have_data(response)
+        {
+            self.delivered.add(now, group, client, seq);
         }
     }
 

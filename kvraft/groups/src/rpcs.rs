@@ -12,7 +12,7 @@ use super::encodings::{Outcome, SECOND_OPINION, withdrawal};
 use super::view::View;
 use super::visits::{Visitor, Visits, as_visit};
 use super::{Answer, Ask, Cx, Request};
-use kvraft_rsm::{Gateway, NoAnswer, OnceOp};
+use kvraft_rsm::{ClientId, Gateway, NoAnswer, OnceOp, Seq};
 use kvraft_store::group::{GroupId, GroupOp, Refusal, Route};
 use kvraft_store::internal::MAX_VISIT;
 use kvraft_store::{Command, Store};
@@ -72,6 +72,8 @@ pub(super) struct Ended {
     pub deadline: Instant,
     /// Whether a copy may have left this server.
     pub was_sent: bool,
+    /// Its session and its number, unless it is a read.
+    pub write: Option<(ClientId, Seq)>,
 }
 
 /// The operations that this server has under way at groups, its own included.
@@ -221,6 +223,15 @@ impl Rpcs {
         id
     }
 
+    /// Sends an operation to another group once, and ignores the answer.
+    pub fn tell(&mut self, view: &View, group: GroupId, op: OnceOp<Command>) {
+        if let Some((address, name)) = view.server(group) {
+            self.last_id += 1;
+            let request = Request { id: self.last_id, to: Some(name), ask: Ask::Do(op) };
+            self.requests.push_back((address.clone(), request));
+        }
+    }
+
     /// Sends an operation no more, and asks the servers that have it not to start it.
     pub fn withdraw<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, id: u64) {
         let Some(rpc) = self.by_id.get_mut(&id) else { return };
@@ -246,13 +257,12 @@ impl Rpcs {
     }
 
     fn finish(&mut self, id: u64, outcome: Outcome) {
-        if let Some(&Rpc { caller, group, deadline, copies, .. }) =
-            self.by_id.get(&id).map(Box::as_ref)
-        {
-            self.cancel(id);
-            let was_sent = copies > 0;
-            self.finished.push_back(Ended { id, caller, group, outcome, deadline, was_sent });
-        }
+        let Some(rpc) = self.by_id.get(&id) else { return };
+        let Rpc { caller, group, deadline, ref op, .. } = **rpc;
+        let write = (!op.op.is_read()).then_some((op.session.client, op.seq));
+        let was_sent = rpc.copies > 0;
+        self.cancel(id);
+        self.finished.push_back(Ended { id, caller, group, outcome, deadline, was_sent, write });
     }
 
     /// Ends the RPCs of clients to a group.

@@ -7,6 +7,7 @@ mod meanwhile;
 
 use crate::calls::{Callable, OnCalled, is_decodable};
 use crate::dispatch::{Cx, Direct, Dispatch};
+use crate::eraser::Eraser;
 use crate::figures::Figures;
 use crate::hanging_disk::DiskWatch;
 use crate::health::{Questions, REMOVED};
@@ -49,6 +50,7 @@ pub struct GatewayFrontend<C, D = Direct> {
     keepalive: Keepalives,
     transfer: LeadershipTransfer,
     disk: DiskWatch,
+    eraser: Eraser,
     /// Whether a program in this process makes calls.
     pub(super) has_program: bool,
     /// Whether the runtime learns the voters, which it exempts from its check of passwords.
@@ -132,6 +134,7 @@ impl<C, D> GatewayFrontend<C, D> {
             keepalive: Keepalives::default(),
             transfer: LeadershipTransfer::default(),
             disk: DiskWatch::default(),
+            eraser: Eraser::default(),
             has_program: false,
             announces_voters: false,
         }
@@ -240,7 +243,7 @@ impl<C, D> GatewayFrontend<C, D> {
             server.request_change(cx, token, request);
         }
         match effect {
-            Some(Effect::Save) => server.save(cx),
+            Some(Effect::Save) => self.eraser.request(server, cx),
             Some(Effect::KeepChunks) => server.on_part_read(cx.now),
             Some(Effect::Link) => {
                 if let Some(links) = self.dispatch.links_mut() {
@@ -343,6 +346,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         if replica.has_shrunk(cx.now, &*cx.disk) || replica.owes_save(cx.now, &*cx.disk) {
             server.save(cx);
         }
+        self.eraser.advance(server, cx);
         self.take_calls_of(server);
         self.figures.on_leader(server.leader());
         self.warnings.log_changes(server);

@@ -12,6 +12,7 @@ use crate::view::{ClusterView, Member};
 use kvraft_rsm::Service;
 use kvraft_rsm::internal::CatchUp;
 use kvraft_rsm::internal::ChangeRequest;
+use kvraft_rsm::internal::OfflineState;
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister, Rng};
 use raft::Consensus;
@@ -52,7 +53,7 @@ pub(crate) struct NodeView<'a, S: Service> {
 /// What the server must do for a client's command, besides answering it.
 #[derive(Clone, Copy)]
 pub(crate) enum Effect {
-    /// Save the state.
+    /// Save the state, and erase what the snapshot replaces.
     Save,
     /// Keep the parts of the saved state for a while.
     KeepChunks,
@@ -120,13 +121,14 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
     }
 
     fn save(&self) -> bool {
-        let can_save = self.server.server().can_save(self.now, self.disk);
-        if can_save {
+        let server = self.server.server();
+        // A snapshot that has all applied entries is as good as a new one.
+        let is_possible = server.can_save(self.now, self.disk)
+            || server.saved_state().is_some_and(|(_, up_to)| up_to >= server.applied());
+        if is_possible {
             self.effect.set(Some(Effect::Save));
         }
-        // A snapshot that has all applied entries is as good as a new one.
-        let server = self.server.server();
-        can_save || server.saved_state().is_some_and(|(_, up_to)| up_to >= server.applied())
+        is_possible
     }
 
     fn note_backup(&self) {
@@ -145,7 +147,13 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
 
     fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {
         self.effect.set(self.effect.get().or(Some(Effect::KeepChunks)));
-        self.disk.part(set, number).map(Cow::into_owned)
+        let part = self.disk.part(set, number)?;
+        if number == 0
+            && let Some(part) = OfflineState::<S>::first_part_for_backup(&part)
+        {
+            return Some(part);
+        }
+        Some(Cow::into_owned(part))
     }
 
     fn info(&self, section: Option<&str>) -> String {

@@ -30,6 +30,7 @@
 //! | `throttle` | keeps calls out of the log until the leader can apply them soon |
 //! | `pace` | applies the entries of a slow service in slices, and measures them |
 //! | `transfer` | transfers the leadership before a server stops |
+//! | `eraser` | lets deleted data leave the disk |
 //! | `keepalive` | tells the other servers that this one is busy, not dead |
 //! | `warnings` | logs the troubles of a server |
 //! | `info` | the answer to `INFO`, and the metrics |
@@ -58,6 +59,7 @@ mod addresses;
 pub mod calls;
 pub mod data_dir;
 pub mod dispatch;
+mod eraser;
 mod error;
 mod figures;
 mod frontend;

@@ -1,5 +1,6 @@
 //! A server that also passes the operations of its clients to the leader.
 
+mod erasure;
 mod internal;
 mod pending;
 mod recording;

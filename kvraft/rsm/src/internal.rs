@@ -14,6 +14,8 @@
 //! - **Long work:** `Server::is_cluster_busy`.
 //! - **Giving disk space back:** `Server::{quiet_log_limit, has_shrunk, owes_save}`;
 //!   `Gateway::shorten_log`.
+//! - **Erasing deleted data:** `Server::{can_erase, last_change, last_saved}`;
+//!   `Gateway::{erase, forget_delivered, forget_result}`.
 //! - **Servers that catch up:** [`CatchUp`]; `Server::{catch_up, given_up}`.
 //! - **The router of groups:** `Gateway::is_busy`.
 //! - **A program that embeds a server:** [`check_value`], [`check_state`], [`panic_text`];

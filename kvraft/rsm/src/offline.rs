@@ -156,6 +156,16 @@ impl<S: Service> OfflineState<S> {
         Ok(Some([&mark[..], sessions, &edit(service)?].concat()))
     }
 
+    /// Returns the first saved part without the sessions, whose results can have deleted data.
+    /// Returns `None` if it doesn't begin with the whole sessions.
+    pub fn first_part_for_backup(saved: &[u8]) -> Option<Vec<u8>> {
+        Pieces::edit_start(saved, |part| {
+            let (_, state) = Mark::STATE.split(part);
+            let mark = &part[..part.len() - state.len()];
+            Some([mark, &Once::<S>::drop_sessions_in(state).ok()?].concat())
+        })
+    }
+
     /// Notes that the state needs this level. Fails if the service doesn't know it.
     pub fn use_level(&mut self, level: u16) -> Result<(), String> {
         if level > self.state.level() {
@@ -175,12 +185,13 @@ impl<S: Service> OfflineState<S> {
         self.state.inner_mut()
     }
 
-    /// Passes the parts that a server would save for this state to `write`.
+    /// Passes the parts that a server would save for this state to `write`, without the sessions.
     ///
     /// # Errors
     /// If `write` fails, or if the state can't be saved.
     pub fn save(self, mut write: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let Self { mut state, level, .. } = self;
+        state.drop_sessions();
         let (mut first, mut pieces) = (Vec::new(), Pieces::default());
         Mark::STATE
             .write((Once::HOOKS.state_level)(&mut state).map_or(level, |level| *level), &mut first);

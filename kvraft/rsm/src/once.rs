@@ -19,6 +19,10 @@
 //! This needs no entries that open or close sessions, no clock, and no message when a server
 //! starts. In return, a new write is sometimes refused: if [`MIN_SESSIONS`] other sessions have
 //! written since its session began, or if its gateway's replica is that far behind.
+//!
+//! A result can have data that the state no longer has, as that of a pop does. So when a gateway has
+//! its result, it lets the replicas [forget](Once::forget) it. They needn't agree on that, because
+//! no result decides whether an operation is done. Version 0.8.0 takes the entry for a repetition.
 
 mod memory;
 
@@ -40,6 +44,9 @@ pub const MIN_RESULTS: usize = 6 << 20;
 
 /// An upper limit for the writes that a cluster does after a backup.
 const MAX_LATER_WRITES: u64 = 1 << 48;
+
+/// The [`SessionId::since`] of an operation that [forgets](Once::forget) results.
+const FORGETS: u64 = u64::MAX;
 
 /// Wraps a service so that each write is done once. Remembers only recent writes.
 ///
@@ -166,6 +173,41 @@ impl<S: Service> Once<S> {
         Ok([labgob::encode(&new), S::for_new_cluster(service)?].concat())
     }
 
+    /// Returns the operation that drops the results of a session, up to that of its finished
+    /// operation `seq`. It is a tick under that used number, so the service never gets it.
+    #[doc(hidden)]
+    pub fn forget(client: ClientId, seq: Seq) -> Option<OnceOp<S::Op>> {
+        Some(OnceOp { session: SessionId { client, since: FORGETS }, seq, op: S::tick()? })
+    }
+
+    /// Returns whether an operation is one that [`forget`](Self::forget) returns.
+    #[doc(hidden)]
+    pub fn is_forget(op: &OnceOp<S::Op>) -> bool {
+        op.session.since == FORGETS && S::is_idempotent(&op.op)
+    }
+
+    /// Returns whether a result is more than a status or a small count.
+    #[doc(hidden)]
+    pub fn can_have_data(result: &S::Reply) -> bool {
+        memory::can_have_data(result)
+    }
+
+    /// Returns the number of a session's earliest remembered result that can have users' data.
+    pub(super) fn result_with_data(&self, client: ClientId) -> Option<Seq> {
+        self.memory.result_with_data(client)
+    }
+
+    /// Drops all sessions, as a backup does.
+    pub(super) fn drop_sessions(&mut self) {
+        self.memory = Memory::after(self.memory.writes);
+    }
+
+    /// Does the same in a first part, or in its beginning.
+    pub(super) fn drop_sessions_in(part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
+        let (old, service) = labgob::decode_prefix::<Memory<S::Reply>>(part)?;
+        Ok([&labgob::encode(&Memory::<S::Reply>::after(old.writes)), service].concat())
+    }
+
     /// Splits a first part into the sessions and the service's own part.
     pub(super) fn split_first_part(part: &[u8]) -> Result<(&[u8], &[u8]), labgob::Error> {
         let (_, service) = labgob::decode_prefix::<Memory<S::Reply>>(part)?;
@@ -231,6 +273,10 @@ impl<S: Service> Service for Once<S> {
             self.memory.writes = self.memory.writes.max(op.session.since);
         }
         if let Some(answer) = self.answer(op) {
+            if Self::is_forget(op) {
+                self.memory.forget(op.session.client, op.seq);
+                return Outcome::Done(Err(NoAnswer::Forgotten));
+            }
             return Outcome::Done(answer);
         }
         match self.service.apply(&op.op) {

@@ -348,7 +348,8 @@ where
         let (servers, clients) = (self.listeners.retry_at, self.client_listeners.retry_at);
         let look = self.clients.next_look.filter(|_| stop_at.is_none());
         let next = [wakeup, self.peers.next_attempt(), expiry, stop_at, servers, clients, look];
-        let room_check = (!self.status.has_room).then_some(self.next_room_check);
+        let checks_room = !self.status.has_room || self.state.journal.is_erasing();
+        let room_check = checks_room.then_some(self.next_room_check);
         let next = next.into_iter().chain([room_check]).flatten().min()?;
         Some(next.since(self.state.clock.now()))
     }

@@ -9,7 +9,7 @@ mod tests;
 use crate::logging::{info, warn};
 use crate::shortage::{lacks_descriptors, mark};
 use labrpc::recording::{Recorder, Start};
-use labrpc::{Instant, Persister};
+use labrpc::{Instant, Persister, private_file};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ struct LimitedFile {
 
 impl LimitedFile {
     fn create(path: &Path, left: u64) -> io::Result<Self> {
-        Ok(Self { file: Arc::new(File::create(path)?), left, deferred: None })
+        Ok(Self { file: Arc::new(private_file::create(path)?), left, deferred: None })
     }
 }
 
@@ -321,6 +321,12 @@ pub(crate) fn delete_recordings(folder: &Path) -> io::Result<()> {
     // Only a crash leaves this file.
     let _ = fs::remove_file(folder.join(NEXT));
     find(folder)?.into_iter().try_for_each(|(_, path, _)| fs::remove_file(path))
+}
+
+/// Returns whether a recording can have this name.
+pub(crate) fn is_recording(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name == NEXT || name.starts_with(PREFIX)
 }
 
 /// The number, the path and the size of a recording.

@@ -113,6 +113,10 @@ impl Persister for RecordedDisk<'_> {
         self.disk.expect_parts(set, bytes);
     }
 
+    fn erase(&mut self) {
+        self.disk.erase();
+    }
+
     fn space(&self) -> usize {
         let mut answers = self.answers.given.borrow_mut();
         if self.answers.is_replay {

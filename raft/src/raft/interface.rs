@@ -339,8 +339,12 @@ impl Consensus for Raft {
         self.check();
     }
 
-    fn trim_tail(&mut self, cx: &mut Cx<'_>, keep_from: Index) {
-        self.node.trim_log(cx, self.node.log.last_included(), keep_from);
+    fn trim_tail(&mut self, cx: &mut Cx<'_>, keep_from: Option<Index>) {
+        let last = self.node.log.last_included();
+        match keep_from {
+            Some(keep_from) => self.node.trim_log(cx, last, keep_from),
+            None => storage::trim(cx.disk, &mut self.node.log, last, last.index.next()),
+        }
         self.check();
     }
 

@@ -103,6 +103,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
             .chain(self.departures.next_look)
             .chain(self.next_roll_call)
             .chain(self.transfer.next_wakeup())
+            .chain(self.eraser.next_wakeup())
             .chain(self.disk.next_wakeup(self.figures.election_timeout))
             .min()
     }

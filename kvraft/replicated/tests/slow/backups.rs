@@ -1,6 +1,9 @@
-//! Backups that choose the same file.
+//! Backups, and what stays in the files.
 
+use crate::cluster::{Cluster, get, until};
+use crate::flags::{Flags, Op};
 use kvraft_host::operator::backup::create_backup;
+use serde_json::Value;
 use std::fs::{self, File};
 use std::io::Write;
 use std::time::UNIX_EPOCH;
@@ -40,4 +43,38 @@ fn a_backup_deletes_only_what_killed_backups_of_its_name_have_left() {
     let were_there = create_backup(&path("b1"), |_, _| Ok(left.map(|it| path(it).exists())));
     assert_eq!(were_there.unwrap(), [false; 2], "their space is free for the new backup");
     assert_eq!(others.map(|it| path(it).exists()), [true; 3]);
+}
+
+#[test]
+fn a_replaced_value_leaves_the_files_of_all_servers() {
+    const SECRET: &str = "12 Example Street";
+    let cluster = Cluster::new(3);
+    let servers = [1, 2, 3].map(|id| cluster.start(id));
+    let has_secret = |id| {
+        // A server may rename a file meanwhile.
+        let mut files = fs::read_dir(cluster.path(id)).unwrap().map(|it| fs::read(it?.path()));
+        files.any(|file| file.map_or(true, |it| String::from_utf8_lossy(&it).contains(SECRET)))
+    };
+    let set =
+        |value| until(|| servers[0].call(Op::Set("a".into(), Value::clone(value))).wait().ok());
+    let secret = Value::from(SECRET);
+    set(&secret);
+    until(|| (1..=3).all(has_secret).then_some(()));
+    // The reply is the old value.
+    set(&Value::Null);
+    until(|| (!(1..=3).any(has_secret)).then_some(()));
+}
+
+#[test]
+fn a_backup_from_a_minority_is_only_salvaged() {
+    let cluster = Cluster::new(3);
+    let servers = [1, 2, 3].map(|id| cluster.start(id));
+    until(|| servers[0].call(Op::Count).wait().ok());
+    get(servers[0].read(|_| ()));
+    drop(servers);
+    let (file, folders) = (cluster.path(9), [cluster.path(1)]);
+    let error = replicated::backup_folders(&file, &folders, Flags::default()).unwrap_err();
+    assert!(error.to_string().contains("no majority") && !file.exists(), "{error}");
+    let report = replicated::salvage_folders(&file, &folders, Flags::default()).unwrap();
+    assert!(!report.has_majority && report.losses.len() == 1, "{report:?}");
 }

@@ -4,7 +4,7 @@ use super::{Cx, Gateway, Session};
 use crate::encodings::STALL_CALL;
 use crate::envelope::Envelope;
 use crate::server::Wanted;
-use crate::{Message, PartMessage, Service};
+use crate::{ClientId, Message, PartMessage, Seq, Service};
 use labrpc::{Instant, NodeId, Process};
 use raft::Consensus;
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,8 @@ pub(super) enum StallCall {
     Pace,
     /// With the number of entries.
     Apply(u64),
+    Erase,
+    Forget(ClientId, Seq),
 }
 
 impl<S: Service, R: Consensus> Gateway<S, R> {
@@ -42,6 +44,8 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             StallCall::Recover(delay) => self.recover(cx.now, delay),
             StallCall::CallRoll => self.server.call_roll(cx),
             StallCall::Reconnected(peer) => self.on_reconnected(cx.now, peer),
+            StallCall::Erase => self.erase(cx),
+            StallCall::Forget(client, seq) => self.forget_result(cx, client, seq),
             StallCall::Pace => self.pace(),
             StallCall::Apply(mut left) => self.apply_while(cx, &mut || {
                 left = left.saturating_sub(1);

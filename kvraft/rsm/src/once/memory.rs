@@ -11,6 +11,9 @@ const OVERHEAD: usize = 64;
 /// The longest encoding of a *short* result, such as a number.
 const MAX_SHORT: usize = 24;
 
+/// The longest encoding of a result that is only a status or a small count.
+const MAX_STATUS: usize = 3;
+
 /// For each this many bytes of the limit on results, one short result can stay longer. That adds
 /// less than a tenth of the limit to a snapshot.
 const BYTES_PER_KEPT: usize = 512;
@@ -143,6 +146,26 @@ impl<T: Clone + Serialize> Memory<T> {
         self.size = (self.size + size).saturating_sub(freed);
     }
 
+    /// Returns the number of a session's earliest result that is more than a status.
+    pub fn result_with_data(&self, client: ClientId) -> Option<Seq> {
+        let results = [&self.results.older, &self.results.newer].map(|it| it.get(&client));
+        let (seq, _) = results.into_iter().flatten().find(|(_, result)| can_have_data(result))?;
+        Some(*seq)
+    }
+
+    /// Drops the results of a session's operations up to `seq`.
+    pub fn forget(&mut self, client: ClientId, seq: Seq) {
+        let is_meant = |(of, _): &(Seq, T)| *of <= seq;
+        if self.results.older.get(&client).is_some_and(is_meant) {
+            self.results.older.remove(&client);
+        }
+        if self.results.newer.get(&client).is_some_and(is_meant)
+            && let Some((_, result)) = self.results.newer.remove(&client)
+        {
+            self.size = self.size.saturating_sub(size_of(&result));
+        }
+    }
+
     /// Drops the older results. Short ones stay while there are at most `limit` results, so that a
     /// few long replies don't take the `OK` of every other client with them.
     #[cold]
@@ -161,6 +184,10 @@ impl<T: Clone + Serialize> Memory<T> {
             }
         }
     }
+}
+
+pub fn can_have_data<T: Serialize>(result: &T) -> bool {
+    labgob::encoded_len(result) > MAX_STATUS
 }
 
 fn size_of<T: Serialize>(result: &T) -> usize {

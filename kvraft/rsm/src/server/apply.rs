@@ -126,7 +126,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
             Ok(command @ Command::Internal(_)) => {
                 let size = self.service.state_bytes();
                 self.apply(cx, command);
-                if size.is_some() && size == self.service.state_bytes() {
+                if size != self.service.state_bytes() {
+                    self.parts.last_change = id.index;
+                } else if size.is_some() {
                     self.ticks.idle_bytes += bytes;
                 }
                 None
@@ -210,6 +212,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         };
         // A client without a reply retries, so the same operation may be in the log twice.
         let is_write = !S::is_read(&op);
+        if is_write {
+            self.parts.last_change = self.applied;
+        }
         if is_write && let Some(sessions) = self.service.sessions(&op) {
             match sessions.lookup(client, seq) {
                 Lookup::New => {}

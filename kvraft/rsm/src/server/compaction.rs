@@ -3,7 +3,7 @@
 use super::{Cx, Server};
 use crate::Service;
 use crate::mark::Mark;
-use raft::Consensus;
+use raft::{Consensus, Index};
 
 /// On a full disk, the size limit of the log is divided by this.
 const SHORTER_WHEN_FULL: usize = 16;
@@ -19,6 +19,36 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 self.save(cx);
             }
         }
+    }
+
+    /// See [`Gateway::erase`](crate::Gateway::erase).
+    pub(crate) fn erase(&mut self, cx: &mut Cx<'_, S, R>) {
+        if self.can_erase() {
+            self.raft.trim_tail(&mut cx.nested(&mut self.outbox), None);
+            self.keep_current_and(cx, None);
+            cx.disk.erase();
+        }
+    }
+
+    /// Returns false while the server works on a snapshot, or keeps data for one that catches up.
+    #[doc(hidden)]
+    pub fn can_erase(&self) -> bool {
+        self.parts.is_idle() && self.parts.retention.is_empty() && !self.has_stopped()
+    }
+
+    /// Returns the last entry that may have changed the state, and so may have deleted something.
+    /// A tick counts only if it has changed the [size](Service::state_bytes) of the state.
+    #[doc(hidden)]
+    #[inline]
+    pub fn last_change(&self) -> Index {
+        self.parts.last_change
+    }
+
+    /// Returns the last entry that the snapshot in parts covers.
+    #[doc(hidden)]
+    #[inline]
+    pub fn last_saved(&self) -> Index {
+        self.parts.up_to
     }
 
     /// Takes a snapshot if the log is too large and the snapshot would free at least half of the

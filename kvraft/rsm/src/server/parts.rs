@@ -174,6 +174,9 @@ pub(super) struct Parts {
     /// The last entry of the fetch that has ended the latest save. No step depends on it.
     #[serde(skip)]
     pub save_owed_at: Index,
+    /// The last entry that may have changed the state. No step depends on it.
+    #[serde(skip)]
+    pub last_change: Index,
     /// Recordings contain it only if it isn't empty: see `rest_of_memory`.
     #[serde(skip)]
     pub retention: Retention,
@@ -224,6 +227,7 @@ impl Parts {
             largest_state: 0,
             save_began: None,
             save_owed_at: Index::BEFORE_FIRST,
+            last_change: Index::BEFORE_FIRST,
             retention: Retention::default(),
             tracker: Tracker::default(),
         }
@@ -413,7 +417,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Deletes all parts except the current ones and those of `other`.
-    fn keep_current_and(&self, cx: &mut Cx<'_, S, R>, other: Option<Manifest>) {
+    pub(super) fn keep_current_and(&self, cx: &mut Cx<'_, S, R>, other: Option<Manifest>) {
         let kept: Vec<u64> = self.parts.current.iter().chain(&other).map(|it| it.set).collect();
         cx.disk.keep_parts(&kept);
     }

@@ -61,6 +61,8 @@ pub struct Groups {
     with_output: Vec<usize>,
     /// See [`Links::hold_until`].
     held_until: Option<Instant>,
+    /// When to let the groups forget the results that this server has received.
+    forget_at: Option<Instant>,
     /// Whether a link has ended since the links were last read.
     has_lost_link: bool,
     /// Whether this server has found out if the store has groups.
@@ -89,6 +91,7 @@ impl Groups {
             with_input: Vec::new(),
             with_output: Vec::new(),
             held_until: None,
+            forget_at: None,
             has_lost_link: false,
             is_informed: false,
             servers: 0,
@@ -206,6 +209,7 @@ impl Groups {
             }
         });
         self.member.advance(server, cx);
+        self.forget_at = self.member.forget_delivered(server, cx);
         self.broadcasts.advance(cx.now, &mut self.outgoing);
         while let Some((address, request)) = self.member.next_request() {
             self.outgoing.add(cx.now, address, &request);
@@ -230,8 +234,12 @@ impl Groups {
         if self.has_work(self.now) {
             return Some(self.now);
         }
-        let times =
-            [self.outgoing.next_wakeup(self.now), self.broadcasts.next_wakeup(), self.held_until];
+        let times = [
+            self.outgoing.next_wakeup(self.now),
+            self.broadcasts.next_wakeup(),
+            self.held_until,
+            self.forget_at,
+        ];
         times.into_iter().flatten().chain(self.member.next_wakeup()).min()
     }
 

@@ -2,6 +2,7 @@
 //! other tests of real servers.
 
 mod answers;
+mod erasure;
 mod frontend;
 mod guide;
 mod health;

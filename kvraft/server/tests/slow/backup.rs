@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
 
 mod damage;
+mod deleted;
 mod directories;
 mod folders;
 #[cfg(feature = "types")]

@@ -155,6 +155,8 @@ enum Job {
     Delete {
         set: u64,
     },
+    /// Overwrites the file of a set with zeros, from this position on.
+    Erase(u64, u64),
     /// Uses the file of the first set for the second one.
     Reuse(u64, u64),
     /// Answers when all earlier jobs are done.
@@ -424,6 +426,10 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
                 progress.frames.fetch_sub(1, Ordering::Release);
             }
             Job::Shrink { set, bytes } => shrink(set, bytes)?,
+            Job::Erase(set, from) => {
+                let is_closed = || progress.is_closed.load(Ordering::Relaxed);
+                progress.outlast(folder, || folder.erase_parts(set, from, is_closed))?;
+            }
             Job::Reuse(old, new) => folder.rename(Kind::Parts, old, new)?,
             Job::Delete { set } => {
                 // Cutting frees the space in steps. A later start deletes a file that remains.

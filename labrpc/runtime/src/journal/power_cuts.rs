@@ -337,7 +337,8 @@ fn write_something(journal: &mut Journal, durable: &[(u64, u32)], rng: &mut Rng)
     let mut protected = named_sets(journal.snapshot());
     protected.extend(durable);
     let may_save = |set| !protected.iter().any(|it| it.0 == set);
-    match rng.below(20) {
+    match rng.below(22) {
+        20 | 21 => journal.erase(),
         0 => journal.truncate(near(rng)),
         1 | 2 => journal.trim(near(rng)),
         3 | 8 => {

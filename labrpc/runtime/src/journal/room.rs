@@ -56,14 +56,17 @@ impl Journal {
             // starts the next segment.
             self.make_room_for_log()?;
         }
-        self.is_compacting = !self.has_room() && self.can_free_oldest_segment();
+        self.is_compacting =
+            !self.has_room() && self.can_free_oldest_segment() || self.writer().can_erase();
         Ok(())
     }
 
     /// Returns whether [`check_room`](Self::check_room) must be called. Each batch notices a part
     /// that waits for space, but an idle server has no batches.
     pub(crate) fn needs_room_check(&self) -> bool {
-        !self.has_room() || self.parts_in_progress() > 0 && self.parts.is_stuck()
+        !self.has_room()
+            || self.parts_in_progress() > 0 && self.parts.is_stuck()
+            || self.is_erasing()
     }
 
     /// Looks whether the next snapshot has room, and deletes old segments if it needs their space,

@@ -9,6 +9,7 @@ use super::segment::Segment;
 use crate::shortage::{is_shortage, no_thread};
 use std::io;
 use std::mem;
+use std::ops::Range;
 use std::thread::{Builder, JoinHandle};
 
 /// How many old segments are kept for reuse.
@@ -21,6 +22,8 @@ pub struct Spare {
     state: State,
     /// The numbers and lengths of segments that no batch needs.
     old: Vec<(u64, u64)>,
+    /// The number of the last segment that was left before it was full, and its unused bytes.
+    zeros: (u64, Range<u64>),
     /// Whether the disk had no space for a segment of the usual size.
     pub is_disk_full: bool,
     /// Whether the segment is missing because of a [shortage](crate::shortage).
@@ -35,8 +38,25 @@ enum State {
 
 impl Spare {
     pub fn new(folder: &Folder, bytes: u64) -> Self {
-        let (folder, state) = (folder.clone(), State::Missing);
-        Self { folder, bytes, state, old: Vec::new(), is_disk_full: false, is_delayed: false }
+        Self {
+            folder: folder.clone(),
+            bytes,
+            state: State::Missing,
+            old: Vec::new(),
+            zeros: (0, 0..0),
+            is_disk_full: false,
+            is_delayed: false,
+        }
+    }
+
+    /// Returns whether [`take`](Self::take) has a segment of the usual size at once.
+    pub fn is_ready(&self) -> bool {
+        matches!(self.state, State::Ready(_)) && !self.is_disk_full
+    }
+
+    /// Notes that the rest of a segment stays unused, so that it needn't be overwritten.
+    pub fn note_zeros(&mut self, segment: &Segment) {
+        self.zeros = (segment.number, segment.used..segment.bytes);
     }
 
     /// Starts to create segment `number`, unless the spare segment is ready or in progress.
@@ -71,8 +91,10 @@ impl Spare {
 
     fn create(&mut self, number: u64, bytes: u64) -> io::Result<()> {
         let (folder, old) = (self.folder.clone(), self.old.pop());
+        let (left_early, zeros) = self.zeros.clone();
         let create = move || match old {
-            Some((old, _)) => folder.reuse_segment(old, number, bytes),
+            Some((old, _)) if old == left_early => folder.reuse_segment(old, number, bytes, zeros),
+            Some((old, _)) => folder.reuse_segment(old, number, bytes, 0..0),
             None => folder.create_segment(number, bytes),
         };
         let spawn = || {
@@ -163,7 +185,7 @@ impl Spare {
             return Ok(segment);
         }
         if let Some((old, bytes)) = self.old.pop_if(|(_, bytes)| *bytes >= needed) {
-            return self.folder.reuse_segment(old, number, bytes);
+            return self.folder.reuse_segment(old, number, bytes, 0..0);
         }
         let mut bytes = self.bytes;
         loop {

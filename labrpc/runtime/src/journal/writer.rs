@@ -23,6 +23,8 @@ pub struct Writer {
     /// The number of the batch that saved the snapshot; 0 if there is none.
     pub snapshot: u64,
     pub placement: Placement,
+    /// The first segment that stays, while an erasure is under way: see `erasure.rs`.
+    pub erase_below: Option<u64>,
     /// The numbers and lengths of the segments before the current one.
     pub full: VecDeque<(u64, u64)>,
     pub current: Segment,
@@ -41,6 +43,8 @@ pub struct RunningBatch {
     /// The size of its new records.
     pub(super) record_bytes: u64,
     pub(super) result: io::Result<()>,
+    /// Whether an erasure was under way when it began.
+    pub(super) is_erasing: bool,
     /// The new snapshot, if there is one.
     snapshot: Option<Vec<u8>>,
     /// The records that it repeats, and the new ones.
@@ -52,8 +56,8 @@ impl RunningBatch {
     /// Calls `on_progress` after a new snapshot and after a new segment, which have their own syncs.
     pub fn write(&mut self, on_progress: &dyn Fn()) {
         let writer = &mut self.writer;
-        self.result = writer.write(self.snapshot.as_deref(), on_progress).and_then(|()| {
-            writer.tidy(self.snapshot.is_some(), &self.records).map_err(final_error)
+        self.result = writer.write(self.snapshot.as_deref(), on_progress).and_then(|is_first| {
+            writer.tidy(self.snapshot.is_some(), &self.records, is_first).map_err(final_error)
         });
     }
 }
@@ -91,6 +95,7 @@ impl Writer {
         let header = frame::header(self.folder.id, number, &self.frame[HEADER_BYTES..]);
         self.frame[..HEADER_BYTES].copy_from_slice(&header);
         RunningBatch {
+            is_erasing: self.erase_below.is_some(),
             writer: self,
             writes,
             record_bytes,
@@ -101,18 +106,19 @@ impl Writer {
     }
 
     /// Chooses records of the oldest segment for the next batch, if old segments take too much
-    /// space.
+    /// space, or are being erased.
     fn records_to_repeat(&self, disk: &Disk, new: &Range<u64>, is_urgent: bool) -> Range<u64> {
         let log = disk.log();
         let live = disk.raft_state_bytes() as u64 + 8 * (log.end - log.start);
-        let Some(oldest) = self.placement.oldest().filter(|run| {
-            run.segment < self.current.number
-                && (is_urgent || self.segments_bytes() > 2 * (live + self.segment_bytes))
-        }) else {
+        let Some(oldest) = self.placement.oldest() else { return 0..0 };
+        let is_erased = self.erase_below > Some(oldest.segment) && self.can_erase();
+        let wastes_space = oldest.segment < self.current.number
+            && (is_urgent || self.segments_bytes() > 2 * (live + self.segment_bytes));
+        if !is_erased && !wastes_space {
             return 0..0;
-        };
+        }
         let bytes = |index| 8 + disk.record(index).len() as u64;
-        let least = self.segment_bytes / if is_urgent { 16 } else { 1024 };
+        let least = self.segment_bytes / if is_urgent || is_erased { 16 } else { 1024 };
         let limit = new.clone().map(bytes).sum::<u64>().max(least);
         let (mut repeated, mut total) = (oldest.records.start..oldest.records.start, 0);
         while repeated.end < oldest.records.end && total <= limit {
@@ -122,8 +128,9 @@ impl Writer {
         repeated
     }
 
-    /// Makes the encoded batch durable, after its new snapshot.
-    fn write(&mut self, snapshot: Option<&[u8]>, on_progress: &dyn Fn()) -> io::Result<()> {
+    /// Makes the encoded batch durable, after its new snapshot. Returns whether it is the first
+    /// in its segment.
+    fn write(&mut self, snapshot: Option<&[u8]>, on_progress: &dyn Fn()) -> io::Result<bool> {
         if let Some(snapshot) = snapshot {
             let bytes = (HEADER_BYTES + snapshot.len()) as u64;
             self.with_room(bytes, |it| it.folder.create_snapshot(it.number + 1, snapshot))?;
@@ -131,8 +138,13 @@ impl Writer {
         }
         let bytes = self.frame.len() as u64;
         let is_full = self.current.used > 0 && self.current.room() < bytes;
-        if is_full {
+        let is_left = self.leaves_segment();
+        if is_left {
+            self.spare.note_zeros(&self.current);
+        } else if is_full {
             self.current.shrink(0)?;
+        }
+        if is_full || is_left {
             match self.spare.take(self.current.number + 1, bytes) {
                 // The current segment grows, as it does for a batch that is larger than a segment.
                 Err(error) if is_shortage(&error) => self.folder.shortages.log(&error),
@@ -145,6 +157,15 @@ impl Writer {
         }
         let is_first = self.current.used == 0;
         self.with_room(bytes, |it| it.current.append(&mut it.frame))?;
+        // An erasure first frees a segment that the next one can use.
+        if self.erase_below.is_none() {
+            self.start_spare(is_first)?;
+        }
+        Ok(is_first)
+    }
+
+    /// Starts the next segment after the first batch of the present one.
+    fn start_spare(&mut self, is_first: bool) -> io::Result<()> {
         if is_first || self.spare.is_delayed {
             // Only now, so that after a crash at most one segment follows that of the last batch.
             // The next start deletes it. If it deleted two, a power cut could bring back only the
@@ -178,7 +199,12 @@ impl Writer {
     }
 
     /// Notes that the next batch is durable, and deletes the files that it has made useless.
-    fn tidy(&mut self, has_snapshot: bool, records: &[Range<u64>]) -> io::Result<()> {
+    fn tidy(
+        &mut self,
+        has_snapshot: bool,
+        records: &[Range<u64>],
+        is_first: bool,
+    ) -> io::Result<()> {
         self.number += 1;
         self.progress.set(self.number)?;
         self.frame.clear();
@@ -187,11 +213,22 @@ impl Writer {
             self.placement.place(placed, self.current.number);
         }
         let first = self.placement.oldest().map_or(self.current.number, |run| run.segment);
+        let ends_erasure = self.erase_below.is_some_and(|below| below <= first);
         while let Some(&(number, bytes)) = self.full.front()
             && number < first
         {
+            if ends_erasure {
+                self.spare.discard_old()?;
+            }
             self.spare.recycle(number, bytes)?;
             self.full.pop_front();
+        }
+        if self.erase_below.is_some() {
+            self.start_spare(is_first)?;
+        }
+        if ends_erasure {
+            self.spare.discard_old()?;
+            self.erase_below = None;
         }
         if has_snapshot {
             let old = mem::replace(&mut self.snapshot, self.number);

@@ -175,7 +175,7 @@ impl<R: Consensus> Consensus for RecordingRaft<R> {
         self.raft.snapshot_keeping(cx, up_to, state, keep_from);
     }
 
-    fn trim_tail(&mut self, cx: &mut Context<'_, R::Message>, keep_from: Index) {
+    fn trim_tail(&mut self, cx: &mut Context<'_, R::Message>, keep_from: Option<Index>) {
         self.raft.trim_tail(cx, keep_from);
     }
 

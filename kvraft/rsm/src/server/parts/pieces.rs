@@ -38,6 +38,21 @@ pub struct Pieces {
 }
 
 impl Pieces {
+    /// Changes the first saved part, which is a service's first part or its first piece.
+    pub fn edit_start(
+        saved: &[u8],
+        edit: impl FnOnce(&[u8]) -> Option<Vec<u8>>,
+    ) -> Option<Vec<u8>> {
+        let Some((length, piece)) = saved.strip_prefix(MARK).and_then(<[u8]>::split_first_chunk)
+        else {
+            return edit(saved);
+        };
+        let edited = edit(piece)?;
+        let others = u64::from_le_bytes(*length).checked_sub(piece.len() as u64)?;
+        let length = others.saturating_add(edited.len() as u64).to_le_bytes();
+        Some([MARK, &length[..], &edited].concat())
+    }
+
     /// Takes a service's first part, and returns what to save as the first part.
     pub fn cut(&mut self, part: Vec<u8>, piece_bytes: usize) -> Vec<u8> {
         if part.len() < MIN_PIECES * piece_bytes.max(1) {

@@ -259,7 +259,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Drops the entries that neither a hold nor the usual tail keeps.
     fn trim_tail(&mut self, cx: &mut Cx<'_, S, R>) {
         let keep_from = self.parts.retention.keep_from().unwrap_or(Index::new(u64::MAX));
-        self.raft.trim_tail(&mut cx.nested(&mut self.outbox), keep_from);
+        self.raft.trim_tail(&mut cx.nested(&mut self.outbox), Some(keep_from));
         self.measure_tail(&*cx.disk);
     }
 

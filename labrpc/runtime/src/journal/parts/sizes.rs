@@ -90,6 +90,16 @@ impl PartFiles {
         }
     }
 
+    /// Overwrites the space that no set uses with zeros.
+    pub fn erase(&self) {
+        for (&set, file) in &self.files {
+            self.send(Job::Erase(set, file.end()));
+        }
+        if let Some((set, _)) = self.spare {
+            self.send(Job::Erase(set, 0));
+        }
+    }
+
     fn cut_complete(&mut self, is_too_large: fn(u64, u64) -> bool) {
         for (&set, file) in self.files.iter_mut().filter(|(_, file)| file.is_complete) {
             let bytes = file.end() + END_BYTES;
