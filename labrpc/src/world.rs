@@ -132,6 +132,8 @@ pub struct World<P: Process> {
     greetings: Vec<(NodeId, NodeId, P::Message)>,
     /// `None` outside a simulation.
     simulated: Option<Box<Simulated>>,
+    /// The highest reading of a clock at its first boot, or `None` if clocks show simulated time.
+    max_origin: Option<Duration>,
     notes: Notes,
     last_stepped: Option<NodeId>,
     events_at_now: u32,
@@ -198,6 +200,7 @@ impl<P: Process> World<P> {
             outbox: Vec::new(),
             greetings: Vec::new(),
             simulated: None,
+            max_origin: None,
             notes: Notes::off(),
             last_stepped: None,
             events_at_now: 0,

@@ -4,9 +4,12 @@ use super::node::Node;
 use super::{QueuedEvent, World};
 use crate::id::NodeId;
 use crate::process::{Context, Process};
+use crate::rng::Rng;
+use crate::time::Instant;
 use crate::trace::{Event, EventCode};
 use std::mem;
 use std::rc::Rc;
+use std::time::Duration;
 
 impl<P: Process> World<P> {
     /// Adds a node and boots it. `boot` creates the process from the contents of the disk, now and
@@ -32,13 +35,24 @@ impl<P: Process> World<P> {
         id
     }
 
+    /// Lets the clock of each node that boots from now on begin as that of a real process does: at
+    /// a time of its own below `max_origin`, and at zero after a restart.
+    pub fn restart_clocks_at_boot(&mut self, max_origin: Duration) {
+        self.max_origin = Some(max_origin);
+    }
+
     pub(super) fn boot(&mut self, id: NodeId) {
         let node = &mut self.nodes[id.index()];
         let (life, boot) = (node.life, Rc::clone(&node.boot));
-        if let Some(simulated) = &self.simulated
-            && let Some(reading) = simulated.clock_at_boot(self.seed, id, life)
-        {
-            node.clock = node.clock.with_reading(self.now, reading);
+        if let Some(max_origin) = self.max_origin {
+            // `Node::rng` and the crashes use the streams below this one.
+            let mut rng = Rng::stream(self.seed, [0, id.index() as u64, 4 << 32]);
+            let origin = if life == 0 {
+                rng.duration(&(Duration::ZERO..max_origin))
+            } else {
+                Duration::ZERO
+            };
+            node.clock = node.clock.with_reading(self.now, Instant::ZERO + origin);
         }
         self.record(EventCode::Boot, Some(id), u64::from(life), 0, || Event::Boot { life });
         let mut greetings = Vec::new();

@@ -4,8 +4,7 @@ use super::transit::{InFlight, debug_text};
 use super::{QueuedEvent, World};
 use crate::id::NodeId;
 use crate::process::Process;
-use crate::rng::Rng;
-use crate::time::{Instant, SimTime};
+use crate::time::SimTime;
 use crate::trace::{Event, Loss, Record};
 use crate::world::CrashPoint;
 use std::time::Duration;
@@ -13,8 +12,6 @@ use std::time::Duration;
 /// What only the world of a simulation has.
 #[derive(Clone, Default)]
 pub(super) struct Simulated {
-    /// The highest reading of a clock at its first boot, or `None` if clocks show simulated time.
-    max_origin: Option<Duration>,
     /// The senders and the slots of the messages that have just left.
     leaving: Vec<(NodeId, u32)>,
     /// The test's own hostile bytes, which may be garbled.
@@ -26,16 +23,6 @@ pub(super) struct Simulated {
 }
 
 impl Simulated {
-    pub fn clock_at_boot(&self, seed: u64, id: NodeId, life: u32) -> Option<Instant> {
-        let origins = Duration::ZERO..self.max_origin?;
-        if life > 0 {
-            return Some(Instant::ZERO);
-        }
-        // `Node::rng` and the crashes use the streams below this one.
-        let mut rng = Rng::stream(seed, [0, id.index() as u64, 4 << 32]);
-        Some(Instant::ZERO + rng.duration(&origins))
-    }
-
     pub fn on_garbled(&mut self, flight: &InFlight, error: &labgob::Error) {
         let InFlight { from, to, bytes, .. } = flight;
         if self.garbled.is_none() && !self.injected.contains(bytes) {
@@ -70,7 +57,8 @@ pub(crate) struct Arriving {
 impl<P: Process> World<P> {
     /// Prepares an empty world. With `max_origin`, clocks begin as those of real nodes do.
     pub(crate) fn begin_simulation(&mut self, max_origin: Option<Duration>) {
-        self.simulated = Some(Box::new(Simulated { max_origin, ..Simulated::default() }));
+        self.simulated = Some(Box::default());
+        self.max_origin = max_origin;
         self.notes.kinds = Some(0);
         self.explains_panics = false;
         // Most runs are so short that growing these would be a notable part of their time.
