@@ -303,8 +303,8 @@ pub enum CallError {
     /// Nothing was done, because the call couldn't get its answer in time behind the others, or
     /// because 100,000 calls, or 256 MiB of them, have no answer yet.
     Busy,
-    /// Nothing was done, because the operation can't be decoded after it was encoded. The log has
-    /// the decoder's error.
+    /// Nothing was done, because the operation can't be decoded, or comes back as another one. The
+    /// log has the reason.
     BadOperation,
     /// The leader has a reply that can't be decoded, so it can't send it. Its log has the decoder's
     /// error.
@@ -323,7 +323,7 @@ impl fmt::Display for CallError {
             Self::CrossSlot => "nothing was done: with several groups, the keys of a command need the same hash tag",
             Self::Busy => "nothing was done: too many calls wait already",
             Self::BadOperation => {
-                "nothing was done: the operation can't be decoded. labgob stores no types and names, which \
+                "nothing was done: the operation can't be decoded as it was. labgob stores no types and names, which \
                  `serde_json::Value`, `flatten`, `untagged` and `skip_serializing_if` need: use `replicated::Machine`"
             }
             Self::BadReply => {

@@ -21,9 +21,21 @@ fn attempt(work: impl FnOnce() -> Result<(), labgob::Error>) -> Result<(), Strin
     }
 }
 
-/// Checks an operation or a reply.
+/// Checks that an operation or a reply is decoded as the same value.
 pub fn check_value<T: Serialize + DeserializeOwned>(value: &T) -> Result<(), String> {
-    attempt(|| labgob::decode::<T>(&labgob::encode(value)).map(drop))
+    attempt(|| {
+        let mut before = labgob::encode(value);
+        let mut after = labgob::encode(&labgob::decode::<T>(&before)?);
+        if before != after {
+            // Each hash map has its own order.
+            before.sort_unstable();
+            after.sort_unstable();
+        }
+        if before != after {
+            return Err(labgob::Error::Invalid("it comes back as another value".into()));
+        }
+        Ok(())
+    })
 }
 
 /// Checks the initial state of a service.

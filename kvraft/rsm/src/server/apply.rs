@@ -134,7 +134,11 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 None
             }
             Ok(command) => self.apply(cx, command),
-            Err(why) if self.host == Host::Program => {
+            // Its proposer could decode it, so servers with another version of the program apply it.
+            Err(why)
+                if self.host == Host::Program
+                    || self.host != Host::Clerks && S::checks_encoding() =>
+            {
                 return self.stop(format!("entry {id} of the log: {why}"));
             }
             Err(error) => {
@@ -187,7 +191,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     ///    server, nothing would show that data is missing.
     ///
     /// So the server behaves as if it had crashed before it sent the Raft messages of this step.
-    pub(super) fn stop(&mut self, reason: String) {
+    pub(crate) fn stop(&mut self, reason: String) {
         self.refused += 1;
         self.stop_reason = Some(reason);
         self.leading_term = None;

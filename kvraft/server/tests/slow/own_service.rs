@@ -7,8 +7,10 @@ use clap::Parser;
 use kvraft::rsm::{Outcome, Service, Sessions};
 use kvraft_server::{CallError, Running, serve::Serve};
 use replicated::{At, Machine, Replica};
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use support::deadline;
 use support::ports::free_port;
@@ -30,6 +32,17 @@ enum Op {
     Count,
     Get,
     Refuse,
+    Percent(#[serde(deserialize_with = "percent")] u8),
+}
+
+/// Imitates an earlier program, which lacks `Op::Percent`.
+static LACKS_PERCENT: AtomicBool = AtomicBool::new(false);
+
+fn percent<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u8, D::Error> {
+    if LACKS_PERCENT.load(Relaxed) {
+        return Err(D::Error::custom("no such operation"));
+    }
+    Ok(u8::deserialize(deserializer)?.min(100))
 }
 
 impl Service for Texts {
@@ -38,7 +51,7 @@ impl Service for Texts {
 
     fn apply(&mut self, op: &Op) -> Outcome<Self::Reply> {
         match op {
-            Op::Add(_) => self.count += 1,
+            Op::Add(_) | Op::Percent(_) => self.count += 1,
             Op::Set(_) | Op::SetNull => self.json = Some(Value::Null),
             Op::Count => {}
             Op::Get => return Outcome::Done((0, Some(Value::Null))),
@@ -100,6 +113,23 @@ fn what_cannot_be_decoded_is_refused_with_its_cause() {
         deadline::run(|| pending.wait())
     };
     assert!(wait_for(60, || outcome() == Ok(Outcome::Refused((0, None)))));
+}
+
+#[test]
+fn an_operation_is_neither_changed_nor_skipped() {
+    let cluster = Cluster::new(1);
+    let server = cluster.start(1);
+    count(&server);
+    assert_eq!(server.call(Op::Percent(101)), Err(CallError::BadOperation));
+    // No snapshot can replace the log after this operation.
+    server.call(Op::SetNull).unwrap();
+    server.call(Op::Percent(100)).unwrap();
+    drop(server);
+    LACKS_PERCENT.store(true, Relaxed);
+    let earlier = cluster.start(1);
+    assert!(wait_for(60, || !earlier.is_running()));
+    let why = earlier.stop().unwrap_err();
+    assert!(why.contains("no such operation"), "{why}");
 }
 
 #[test]
