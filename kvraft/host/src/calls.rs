@@ -1,6 +1,10 @@
 //! Passes the operations of a program to the gateway of its server, in order, and ends those that
 //! take too long.
 
+mod detach;
+
+pub use detach::detach;
+
 use crate::dispatch::Cx;
 use crate::pace::{Pace, Stopwatch};
 use crate::protocol::{CallError, Server};
@@ -30,6 +34,16 @@ const MAX_AT_ONCE: usize = 1_000;
 /// How many calls are under way together. The others wait, because too many would get no answer in
 /// time.
 const MAX_UNDER_WAY: usize = 10_000;
+
+/// How often the calls under way are ended that the program has dropped.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Who waits for the result of a call.
+pub trait Waiting {
+    /// Returns whether the program has dropped the call. It then doesn't begin, and isn't repeated.
+    /// Otherwise it could overwrite a later write.
+    fn is_dropped(&self) -> bool;
+}
 
 /// Takes the session and the result of an operation that the program has started. Returns when it
 /// began.
@@ -104,6 +118,7 @@ pub struct Calls<S: Service, C> {
     pub blocks_new_calls: bool,
     by_session: Vec<Option<UnderWay<C>>>,
     under_way: usize,
+    sweep_at: Instant,
     /// Whether the first call of the queue [can't start](Callable::can_start).
     is_queue_stalled: bool,
     /// The same for the first throttled call.
@@ -129,7 +144,7 @@ struct UnderWay<C> {
     no_answer: CallError,
 }
 
-impl<S: Service, C> Calls<S, C> {
+impl<S: Service, C: Waiting> Calls<S, C> {
     /// For a gateway that [leaves timeouts to its caller](Server::embed).
     pub fn new(timeout: Duration, stopwatch: Stopwatch) -> Self {
         Self {
@@ -141,6 +156,7 @@ impl<S: Service, C> Calls<S, C> {
             blocks_new_calls: false,
             by_session: Vec::new(),
             under_way: 0,
+            sweep_at: Instant::ZERO,
             is_queue_stalled: false,
             is_throttle_stalled: false,
             timed: VecDeque::new(),
@@ -195,6 +211,10 @@ impl<S: Service, C> Calls<S, C> {
         }
         self.expire_queued(cx.now, self.time_in_queue());
         self.expire_under_way(clients, server, cx.now);
+        if cx.now >= self.sweep_at {
+            self.sweep_at = cx.now + SWEEP_INTERVAL;
+            self.end_dropped(clients, server);
+        }
         self.start_queued(clients, server, cx);
         self.start_throttled(clients, server, cx);
         clients.advance_with(server, cx, status, &mut |session, result| {
@@ -273,7 +293,12 @@ impl<S: Service, C> Calls<S, C> {
         Call { op, once, caller, is_throttled }: Call<S::Op, C>,
     ) {
         let no_answer = if S::is_read(&op) { CallError::NotDone } else { CallError::Unknown };
-        match clients.start_call(server, cx, op, once) {
+        let started = if caller.is_dropped() {
+            Err(CallError::NotDone)
+        } else {
+            clients.start_call(server, cx, op, once)
+        };
+        match started {
             Ok(session) => {
                 if session >= self.by_session.len() {
                     self.by_session.resize_with(session + 1, || None);
@@ -323,6 +348,19 @@ impl<S: Service, C> Calls<S, C> {
         queued.into_iter().chain(self.throttle.next_wakeup()).min()
     }
 
+    fn end_dropped(&mut self, clients: &mut dyn Callable<S>, server: &mut Server<S>) {
+        if self.under_way == 0 {
+            return;
+        }
+        for session in 0..self.by_session.len() {
+            if self.by_session[session].as_ref().is_some_and(|it| it.caller.is_dropped()) {
+                let UnderWay { caller, no_answer, .. } = self.take(session, false);
+                clients.cancel_call(server, session);
+                self.finished.push((caller, Err(Failure::Local(no_answer))));
+            }
+        }
+    }
+
     fn expire_under_way(
         &mut self,
         clients: &mut dyn Callable<S>,
@@ -352,7 +390,14 @@ impl<S: Service, C> Calls<S, C> {
             return Some(Instant::ZERO);
         }
         let queued = self.next_expiry(self.time_in_queue());
-        self.timed.front().map(|it| it.0 + self.timeout).into_iter().chain(queued).min()
+        let sweep = (self.under_way > 0).then_some(self.sweep_at);
+        self.timed
+            .front()
+            .map(|it| it.0 + self.timeout)
+            .into_iter()
+            .chain(queued)
+            .chain(sweep)
+            .min()
     }
 
     /// Returns whether every call has its result, is under way, or can't begin.

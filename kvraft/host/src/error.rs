@@ -130,8 +130,8 @@ pub enum HostError {
     Unreadable(String),
     /// The cluster has removed this server.
     Removed,
-    /// This server's state differs from the state on which a majority agrees, and its program wants
-    /// it to stop then. The text describes the difference.
+    /// This server's state differs from the state on which a majority agrees. The text describes
+    /// the difference.
     Differs(String),
     /// The server's thread has panicked with this message.
     Panicked(String),

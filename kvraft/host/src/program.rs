@@ -58,10 +58,10 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
             return self.clients.advance(server, cx, status);
         };
         program.advance(self.clients, server, cx, status);
-        if let Some(reason) = server.server().stop_reason() {
-            (self.on_failure)(HostError::Unreadable(reason.to_string()));
-        } else if let Some(error) = program.failure() {
+        if let Some(error) = program.failure() {
             (self.on_failure)(error);
+        } else if let Some(reason) = server.server().stop_reason() {
+            (self.on_failure)(HostError::Unreadable(reason.to_string()));
         }
     }
 

@@ -1,6 +1,6 @@
 //! Servers that run in another program, which calls their service directly.
 
-use crate::calls::{Callable, Calls, Failure, MAX_OPERATION, is_decodable};
+use crate::calls::{Callable, Calls, Failure, MAX_OPERATION, Waiting, detach, is_decodable};
 use crate::dispatch::{Cx, Dispatch};
 use crate::error::HostError;
 use crate::inbox::{Inbox, Permit};
@@ -48,14 +48,31 @@ impl<T> Caller<T> {
     }
 }
 
+impl<T> Waiting for (Caller<T>, Permit) {
+    fn is_dropped(&self) -> bool {
+        match &self.0 {
+            Caller::Reply(it) => it.is_closed(),
+            Caller::Outcome(it) => it.is_closed(),
+        }
+    }
+}
+
 /// The answer to a call, which may not be there yet.
 ///
-/// [`wait`](Answer::wait) blocks the thread. An asynchronous function can use `.await`. If this
-/// value is dropped, the operation goes on.
+/// [`wait`](Answer::wait) blocks the thread. An asynchronous function can use `.await`. Dropping
+/// this value cancels the operation: if it hasn't begun, it never does.
 #[must_use = "the operation may fail"]
 pub struct Answer<T>(oneshot::Receiver<Result<T, CallError>>);
 
 impl<T> Answer<T> {
+    /// Lets the operation go on without waiting for its answer.
+    pub fn detach(self)
+    where
+        T: Send + 'static,
+    {
+        detach(self.0.into_future());
+    }
+
     /// Waits for the answer, which takes some seconds at most. Only a new cluster gives none before
     /// all of its servers have started.
     ///

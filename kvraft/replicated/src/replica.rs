@@ -15,16 +15,19 @@ pub(crate) mod error;
 pub(crate) mod feed;
 pub(crate) mod machine;
 mod metrics;
+mod new_cluster;
 pub(crate) mod ops;
 pub(crate) mod pending;
 pub(crate) mod port;
 pub(crate) mod reads;
 pub(crate) mod remote_calls;
+pub(crate) mod request;
 pub(crate) mod request_id;
 pub(crate) mod requests;
 pub(crate) mod service;
 mod snapshots;
 pub(crate) mod status;
+mod tally;
 pub(crate) mod view;
 
 use access::Access;
@@ -43,8 +46,9 @@ use pending::{Pending, watcher};
 use port::Port;
 use reads::ReadKind;
 use remote_calls::{Intake, RemoteCalls, Woken};
+use request::{Request, State};
 use request_id::RequestId;
-use requests::{Request, Requests, Settings, State};
+use requests::{Requests, Settings};
 use service::MachineService;
 use status::{SharedStatus, Status};
 use std::fmt;
@@ -139,8 +143,8 @@ impl<M: Machine> Replica<M> {
 
     /// Does an operation, unless one with this id is done already: then returns the reply of that
     /// one. So after any error, the call can be repeated, at any server. If that operation
-    /// certainly differs from this one, the result is [`Error::ReusedId`]. The order of a list
-    /// doesn't count, and a `Vec<u8>` is a list unless it has `serde_bytes`.
+    /// differs from this one, the result is [`Error::ReusedId`]. The order of a map or a hash set
+    /// doesn't count.
     ///
     /// The servers remember an id at least for 65,536 later calls of any kind, and its reply until
     /// theirs have 6 MiB, with 64 bytes more for each. After that, the result is
@@ -202,7 +206,7 @@ impl<M: Machine> Replica<M> {
     /// It has no timeout, and the server goes on trying if the result is dropped. So a program can
     /// call this at each start, or when its operator has checked the new version.
     ///
-    /// In a cluster that has done no operation yet, this server's later calls wait for the level.
+    /// A cluster that has done no operation yet raises its level by itself.
     pub fn upgrade(&self) -> Pending<()> {
         self.shared.send_unlimited(Request::upgrade)
     }

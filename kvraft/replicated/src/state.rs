@@ -6,6 +6,7 @@ pub mod difference;
 pub mod digest;
 pub mod frozen;
 pub mod handover;
+pub mod lost_fields;
 pub mod parts;
 #[cfg(test)]
 mod tests;

@@ -11,6 +11,7 @@ mod walk;
 pub use entry::{Entry, OccupiedEntry, VacantEntry};
 pub use iter::{IntoIter, Iter, IterMut, Range, RangeMut};
 
+use crate::state::handover::Inserts;
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::ops::{Index, RangeBounds};
@@ -42,14 +43,14 @@ use walk::Walk;
 pub struct Table<K, V> {
     root: Arc<Node<K, V>>,
     len: usize,
-    /// How many rows were inserted since the table was loaded. A feed needs it for a warning.
-    pub(crate) inserts: u64,
+    /// With these, a feed notices the rows that it has skipped.
+    pub(crate) inserts: Inserts,
 }
 
 impl<K, V> Table<K, V> {
     /// Creates an empty table.
     pub fn new() -> Self {
-        Self { root: Node::new(Entries::Rows(Vec::new())), len: 0, inserts: 0 }
+        Self { root: Node::new(Entries::Rows(Vec::new())), len: 0, inserts: Inserts::default() }
     }
 
     /// Returns the number of rows.
@@ -64,7 +65,7 @@ impl<K, V> Table<K, V> {
 
     /// Removes all rows.
     pub fn clear(&mut self) {
-        *self = Self::new();
+        *self = Self { inserts: self.inserts, ..Self::new() };
     }
 
     /// Returns the value of a key.
@@ -125,6 +126,14 @@ impl<K, V> Table<K, V> {
         Range(Walk::shared(&self.root).within(&range))
     }
 
+    /// Returns the number of rows with a higher key, or of all rows for `None`.
+    pub(crate) fn count_after(&self, key: Option<&K>) -> usize
+    where
+        K: Ord,
+    {
+        key.map_or(self.len, |key| self.root.count_after(key))
+    }
+
     /// Returns the rows of a range without copies of their values.
     pub(crate) fn shared_rows(
         &self,
@@ -143,7 +152,7 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
         let replaced = self.root.insert((key, Arc::new(value)));
         if replaced.is_none() {
             self.len += 1;
-            self.inserts += 1;
+            self.inserts.count = self.inserts.count.wrapping_add(1);
         }
         replaced.map(Arc::unwrap_or_clone)
     }

@@ -38,16 +38,18 @@ const MAX_APPLY_TIME: Duration = Duration::from_millis(100);
 /// A test of a machine.
 ///
 /// For each seed, clients call operations for 20 simulated seconds. Meanwhile, servers crash, pause
-/// and take snapshots, clocks drift, and messages are lost, late or duplicated. A client repeats
-/// its call with a request id until it has the reply. Then the [level](crate::Replica::upgrade) is
-/// raised, if that hasn't happened yet. The clients rest until the next
-/// [deadline](Machine::deadline), for ten minutes at most, and do 30 more operations.
+/// and take snapshots, disks get slow or full, clocks drift and begin again, and messages are lost,
+/// late or duplicated. Every third seed also [replaces a server](Self::replace_servers). A client
+/// repeats its call with a request id until it has the reply. Then the
+/// [level](crate::Replica::upgrade) is raised, if that hasn't happened yet. The clients rest until
+/// the next [deadline](Machine::deadline), for ten minutes at most, and do 30 more operations.
 ///
 /// A run passes if
 ///
 /// - the invariants and checks hold on every server, after each change,
 /// - all servers have the same states and replies, also after they have loaded a snapshot,
 /// - each operation is done once, and operations and reads are linearizable,
+/// - a dropped call never begins, and a used request id is refused for another operation,
 /// - a call of a [burst](Simulation::bursts) that says that nothing was done is never done,
 /// - and nothing panics, or gets stuck.
 ///
@@ -233,15 +235,14 @@ impl<M: Testable> Simulation<M> {
         }
     }
 
-    /// Raises the state to the [level](Machine::LEVEL) of the first version before clients and
-    /// faults begin. Use it if your cluster has that level, and the next version drops the fields
-    /// or the rules of lower levels. Added in version 0.6.0.
+    /// Lets faults and upgrades begin only when the state has the [level](Machine::LEVEL) of the
+    /// first version. Use it if the next version drops the conversions to that level.
     pub fn start_upgraded(mut self) -> Self {
         self.starts_upgraded = true;
         self
     }
 
-    /// Replaces one server in each run by a new one, during the faults. In half of the runs, the
+    /// Replaces one server in every run, and not only in every third, during the faults. In half of the runs, the
     /// old server is dead by then.
     pub fn replace_servers(mut self) -> Self {
         self.replaces_servers = true;
@@ -261,6 +262,7 @@ impl<M: Testable> Simulation<M> {
         assert!(has_clients && !seeds.is_empty(), "nothing is tested without clients and seeds");
         let mut totals = Totals::default();
         for seed in seeds {
+            let test = test.for_seed(seed);
             let plan = test.random_plan(seed);
             if let (_, Err(failure)) = test.run(seed, &plan, Trace::off(), &mut totals) {
                 let name = std::any::type_name::<M>();

@@ -11,11 +11,11 @@ pub fn resumed_writes_happen_once(
     freeze: impl Fn(),
     thaw: impl Fn(),
 ) -> Result<(), Error> {
-    let clerk = Clerk::builder([address]).timeout(Duration::MAX).cancel_on_drop().connect()?;
+    let clerk = Clerk::builder([address]).timeout(Duration::MAX).connect()?;
     clerk.command(["MSET", "late", "a", "cancelled", "a"]).wait()?;
 
     freeze();
-    let mut cancelled = clerk.append("cancelled", "b").cancel_on_drop();
+    let mut cancelled = clerk.append("cancelled", "b");
     let mut late = clerk.with_timeout(Duration::from_millis(200)).append("late", "b");
     let timeout = late.wait_mut();
     cancelled.cancel();

@@ -12,10 +12,11 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
-/// Sends the journal to an outside system. Returns when the server has ended.
-fn deliver(server: &Replica<Ledger>) {
+/// Sends the journal to an outside system. Fails with `Stopped` when the server has ended.
+fn deliver(server: &Replica<Ledger>) -> Result<(), replicated::Error> {
     let feed = server.feed("warehouse", |ledger| &ledger.journal).announce_leaders();
-    while let Ok(batch) = feed.next().wait() {
+    loop {
+        let batch = feed.next().wait()?;
         if send_to_warehouse(&batch).is_ok() {
             // After an error, this leader or the next one gets the rows again.
             let _ = batch.done().wait();
@@ -56,6 +57,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("{} has the log up to entry {index}", file.display());
 
     server.stop()?;
-    feed.join().map_err(|_| "the feed has panicked")?;
-    Ok(())
+    match feed.join().map_err(|_| "the feed has panicked")? {
+        Ok(()) | Err(replicated::Error::Stopped) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
 }

@@ -20,7 +20,6 @@ use std::time::Duration;
 pub struct Builder<C> {
     pub(super) settings: Settings,
     pub(super) allows_plain: bool,
-    cancels_on_drop: bool,
     certificates: Option<PathBuf>,
     wrap: fn(Handle) -> C,
 }
@@ -35,7 +34,7 @@ impl<C> Builder<C> {
         let servers =
             lists.iter().flat_map(|it| it.split(',')).map(|it| it.trim().into()).collect();
         let settings = Settings::new(service, servers);
-        Self { settings, allows_plain: false, cancels_on_drop: false, certificates: None, wrap }
+        Self { settings, allows_plain: false, certificates: None, wrap }
     }
 
     /// Logs in: at the store with its password or a user's, and at a `Replica` with the
@@ -59,13 +58,6 @@ impl<C> Builder<C> {
         self
     }
 
-    /// [Cancels](crate::Pending::cancel) each call that is dropped, as by `tokio::time::timeout`.
-    /// Added in version 0.7.0.
-    pub fn cancel_on_drop(mut self) -> Self {
-        self.cancels_on_drop = true;
-        self
-    }
-
     /// Uses only the cluster whose `INFO` and metrics show this `cluster_id`. By default, the
     /// client takes the cluster of most of the addresses that answer while it connects.
     pub fn cluster_id(mut self, id: u64) -> Self {
@@ -84,7 +76,7 @@ impl<C> Builder<C> {
             .map_err(|why| Error::new(ErrorKind::Invalid, why.to_string()))?;
         let timeout = self.settings.timeout;
         let driver = Arc::new(Driver::connect(self.settings, poller)?);
-        Ok((self.wrap)(Handle { driver, timeout, cancels_on_drop: self.cancels_on_drop }))
+        Ok((self.wrap)(Handle { driver, timeout }))
     }
 
     fn check(&self) -> Result<(), String> {

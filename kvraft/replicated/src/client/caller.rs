@@ -97,7 +97,7 @@ impl Caller {
         self.calls.resume(tag, on_result, &self.topology, now);
     }
 
-    /// Notes that a call won't be resumed. If it is still running, a read ends.
+    /// Notes that a call won't be resumed. If it is still running, it ends.
     pub fn release(&mut self, tag: u64) {
         self.calls.release(tag);
     }

@@ -6,7 +6,7 @@
 use super::call::{Call, Next, Sessions};
 use super::connection::{Connection, Sent};
 use super::error::{Error, ErrorKind};
-use super::protocol::{Effect, Service};
+use super::protocol::Service;
 use super::queue::{Queue, Rank};
 use super::route::{GroupId, Target};
 use super::topology::Topology;
@@ -40,8 +40,6 @@ struct Running {
     /// The queue in which it waits, or has last waited.
     target: Target,
     rank: Rank,
-    /// Whether the program has dropped it, and so can't resume it.
-    is_released: bool,
 }
 
 impl Running {
@@ -117,8 +115,7 @@ impl Calls {
         let queue = self.queues.entry(target).or_default();
         queue.weight += call.request.weight();
         queue.ready.insert(tag);
-        let running =
-            Running { call, on_result, deadline, sent_at: now, target, rank, is_released: false };
+        let running = Running { call, on_result, deadline, sent_at: now, target, rank };
         self.running.insert(tag, running);
         self.deadlines.insert((deadline, tag));
     }
@@ -144,15 +141,11 @@ impl Calls {
         }
     }
 
-    /// Notes that the program has dropped a call. A read ends, and a write goes on.
+    /// Ends a call that the program has dropped. A later copy could overwrite a later write.
     pub fn release(&mut self, tag: u64) {
+        self.finish(tag, Err(Error::cancelled()));
         if let Some(suspended) = self.suspended.remove(&tag) {
             self.sessions.take_back(suspended.call);
-        } else if let Some(running) = self.running.get_mut(&tag) {
-            running.is_released = true;
-            if running.call.request.effect == Effect::Read {
-                self.finish(tag, Err(Error::cancelled()));
-            }
         }
     }
 
@@ -314,7 +307,7 @@ impl Calls {
 
     pub fn finish(&mut self, tag: u64, result: Result<Value, Error>) {
         let Some(running) = self.running.remove(&tag) else { return };
-        let Running { call, on_result, deadline, target, rank, is_released, .. } = running;
+        let Running { call, on_result, deadline, target, rank, .. } = running;
         self.deadlines.remove(&(deadline, tag));
         let queue = self.queues.entry(target).or_default();
         queue.remove(tag, rank);
@@ -325,7 +318,7 @@ impl Calls {
             result.map_err(|it| it.with_doubt(call.may_be_done()).with_resumption(can_resume)),
         );
         match failure {
-            Some(why) if can_resume && !is_released => {
+            Some(why) if can_resume => {
                 self.suspended.insert(tag, Suspended { call, why, rank });
             }
             _ => self.sessions.take_back(call),

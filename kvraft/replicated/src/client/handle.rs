@@ -22,7 +22,6 @@ type Decode<T> = fn(Value) -> Result<T, String>;
 pub struct Handle {
     pub driver: Arc<Driver>,
     pub timeout: Duration,
-    pub cancels_on_drop: bool,
 }
 
 impl Handle {
@@ -47,7 +46,6 @@ impl Handle {
             tag,
             decode,
             is_write,
-            cancels_on_drop: self.cancels_on_drop,
             has_ended: false,
             later_results: AssertUnwindSafe(VecDeque::new()),
         };
@@ -67,7 +65,6 @@ struct CallHandle<T> {
     tag: u64,
     decode: Decode<T>,
     is_write: bool,
-    cancels_on_drop: bool,
     /// Whether the program has taken its final result.
     has_ended: bool,
     /// Each time that the call is resumed, it gets one more result. An earlier result may be on its
@@ -117,21 +114,13 @@ impl<T: Send + 'static> Remote<T, Error> for CallHandle<T> {
         // A thread that has failed sends nothing.
         let _ = self.driver.send(self.tag, Order::Cancel);
     }
-
-    fn cancel_on_drop(&mut self) {
-        self.cancels_on_drop = true;
-    }
 }
 
 impl<T> Drop for CallHandle<T> {
     fn drop(&mut self) {
-        if self.has_ended {
-            return;
+        if !self.has_ended {
+            let _ = self.driver.send(self.tag, Order::Release);
         }
-        if self.cancels_on_drop {
-            let _ = self.driver.send(self.tag, Order::Cancel);
-        }
-        let _ = self.driver.send(self.tag, Order::Release);
     }
 }
 
@@ -165,14 +154,5 @@ impl<T> Pending<T, Error> {
         if let Some(remote) = &self.remote {
             remote.cancel();
         }
-    }
-
-    /// [Cancels](Self::cancel) the call when it is dropped. Otherwise a write goes on until its
-    /// timeout. Added in version 0.7.0.
-    pub fn cancel_on_drop(mut self) -> Self {
-        if let Some(remote) = &mut self.remote {
-            remote.cancel_on_drop();
-        }
-        self
     }
 }

@@ -5,7 +5,7 @@ use super::error::{Error, ErrorKind};
 use super::handle::Handle;
 use super::protocol::{Effect, Request, Service, USER};
 use crate::replica::ops::encode;
-use crate::state::cbor::{self, STATE_DEPTH};
+use crate::state::cbor::{self, OP_DEPTH, STATE_DEPTH};
 use crate::{Machine, Pending, Queryable};
 use kvraft_resp::Value;
 use serde::Serialize;
@@ -71,9 +71,9 @@ impl<M: Machine> Client<M> {
     fn begin<T: DeserializeOwned + Send + 'static>(
         &self,
         effect: Effect,
-        request: &impl Serialize,
+        request: &(impl Serialize + DeserializeOwned),
     ) -> Pending<T, Error> {
-        match encode(request) {
+        match encode(request, OP_DEPTH) {
             Ok(bytes) => self.handle.call(Request::new(effect, &[&bytes[..]]), |reply| {
                 let Value::Bytes(bytes) = reply else { return Err("it isn't a string".into()) };
                 cbor::decode_known(&bytes, STATE_DEPTH).map_err(|why| why.to_string())

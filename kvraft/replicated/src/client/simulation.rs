@@ -170,9 +170,9 @@ impl<'a> Run<'a> {
     fn call(&mut self, is_read: bool) {
         let number = self.appends.begin(is_read);
         let (effect, bytes) = if is_read {
-            (Effect::Read, encode(&()))
+            (Effect::Read, encode(&(), 1))
         } else {
-            (Effect::Write, encode(&word(number)))
+            (Effect::Write, encode(&word(number), 1))
         };
         let on_result = self.on_result(number);
         let request = Request::new(effect, &[&bytes.unwrap()[..]]);

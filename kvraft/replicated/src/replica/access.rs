@@ -3,8 +3,9 @@
 use super::builder::Builder;
 use super::error::Error;
 use super::machine::Machine;
-use super::ops::{Reply, encode};
-use crate::state::cbor::{self, OP_DEPTH};
+use super::ops::Reply;
+use crate::state::cbor::OP_DEPTH;
+use crate::state::lost_fields;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -94,9 +95,9 @@ impl<M: Machine> Builder<M> {
         M: Queryable,
     {
         self.access.queries = Some(|machine, query| {
-            let query = cbor::decode(query, OP_DEPTH)
+            let query = lost_fields::decode(query, OP_DEPTH)
                 .map_err(|why| Error::BadOperation(why.to_string()))?;
-            encode(&machine.query(&query)).map(Reply::Applied).map_err(Error::BadReply)
+            Ok(Reply::of(&machine.query(&query)))
         });
         self.options.max_clients = MAX_CONNECTIONS;
         self

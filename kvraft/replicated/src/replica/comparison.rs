@@ -242,6 +242,12 @@ impl Comparison {
         self.peers.get(&server).is_some_and(|peer| now < peer.heard_at + REPORT_LIFETIME)
     }
 
+    /// Returns the lowest level of the running servers' programs.
+    pub fn lowest_level(&self, own: u16, now: Instant) -> u16 {
+        let running = self.peers.iter().filter(|(id, _)| self.has_reported(**id, now));
+        running.map(|(_, peer)| peer.level).fold(own, u16::min)
+    }
+
     pub fn does_peer_want_format_2(&self, now: Instant) -> bool {
         self.peers.iter().any(|(id, peer)| peer.wants_format_2 && self.has_reported(*id, now))
     }

@@ -1,9 +1,21 @@
 //! The replicated state of feeds: their cursors, and the leader's fencing token. Snapshots contain
 //! these types without the names of their fields.
+//!
+//! Version 0.8.0 must read all of this. So later additions are stored as the cursors of feeds that
+//! don't exist, whose names begin with a zero byte.
 
+use crate::state::handover::Inserts;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// Has the inserts of all tables, only in a snapshot.
+const INSERTS: &str = "\0";
+
+/// Returns the name under which a feed stores its [tallies](super::tally).
+pub fn name_of_tallies(feed: &str) -> String {
+    format!("\0tallies {feed}")
+}
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Cursors {
@@ -60,6 +72,20 @@ impl Cursors {
             self.by_feed.insert(feed.clone(), to.clone());
         }
         true
+    }
+
+    /// Adds the inserts of all tables, for the snapshot of the entry `index`.
+    pub fn add_inserts(&mut self, index: u64, inserts: &[Inserts]) {
+        if !inserts.is_empty() {
+            let cursor = Cursor { key: labgob::encode(&inserts).into(), moves: index };
+            self.by_feed.insert(INSERTS.into(), cursor);
+        }
+    }
+
+    /// Removes the inserts from a snapshot. Version 0.8.0 passes those of an earlier one on.
+    pub fn take_inserts(&mut self, index: u64) -> Option<Vec<Inserts>> {
+        let cursor = self.by_feed.remove(INSERTS).filter(|it| it.moves == index)?;
+        labgob::decode(&cursor.key).ok()
     }
 
     /// Prepares for a new cluster, whose terms begin again.

@@ -12,7 +12,7 @@ use std::mem::discriminant;
 use std::time::Duration;
 
 /// The pause before an entry is asked for again.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+pub const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// What the program of a server needs.
 #[derive(Clone, Copy)]
@@ -26,20 +26,22 @@ pub struct Duties {
     time_of_day: u64,
     /// The entry that this leader has proposed and still needs, and when to propose it again.
     proposed: Option<(Op, Instant)>,
+    /// Whether the program has asked for its level.
+    pub wants_level: bool,
     raise: Raise,
 }
 
 /// The call that raises the level.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Raise {
-    Unwanted,
-    Due(Instant),
+    Idle,
+    PausedUntil(Instant),
     UnderWay,
 }
 
 impl Duties {
     pub fn new(time_of_day: u64) -> Self {
-        Self { time_of_day, proposed: None, raise: Raise::Unwanted }
+        Self { time_of_day, proposed: None, wants_level: false, raise: Raise::Idle }
     }
 
     /// Proposes what is needed. `term` is that of this server, if it leads and is up to date.
@@ -75,30 +77,25 @@ impl Duties {
         }
     }
 
-    /// Notes that the program wants its level.
-    pub fn want_level(&mut self, now: Instant) {
-        if self.raise == Raise::Unwanted {
-            self.raise = Raise::Due(now);
+    /// Returns whether to begin the call that raises the state's level.
+    pub fn take_raise(&mut self, is_needed: bool, now: Instant) -> bool {
+        if matches!(self.raise, Raise::PausedUntil(at) if at <= now) {
+            self.raise = Raise::Idle;
         }
-    }
-
-    /// Returns the call that raises the state's level to the program's, if one is due.
-    pub fn next_raise<M: Machine>(&mut self, level: u16, now: Instant) -> Option<Op> {
-        if !matches!(self.raise, Raise::Due(at) if at <= now) {
-            return None;
+        let is_due = self.raise == Raise::Idle && is_needed;
+        if is_due {
+            self.raise = Raise::UnderWay;
         }
-        let is_needed = level < M::LEVEL;
-        self.raise = if is_needed { Raise::UnderWay } else { Raise::Unwanted };
-        is_needed.then(|| Op::raise(M::LEVEL))
+        is_due
     }
 
     /// Notes that this call has ended. Only the state shows whether it has worked.
     pub fn on_raise_ended(&mut self, now: Instant) {
-        self.raise = Raise::Due(now + RETRY_PAUSE);
+        self.raise = Raise::PausedUntil(now + RETRY_PAUSE);
     }
 
     pub fn next_wakeup(&self) -> Option<Instant> {
-        let raise = if let Raise::Due(at) = self.raise { Some(at) } else { None };
+        let raise = if let Raise::PausedUntil(at) = self.raise { Some(at) } else { None };
         self.proposed.as_ref().map(|(_, at)| *at).into_iter().chain(raise).min()
     }
 }

@@ -14,7 +14,7 @@ pub enum Error {
     /// The [`RequestId`](crate::RequestId) is too old, or of another cluster. If an earlier call
     /// had it, that may be done.
     Forgotten,
-    /// The operation is done, but its reply is too long, or can't be encoded and decoded.
+    /// The operation is done, but its reply is too long, or serde would change it.
     BadReply(String),
     /// This server hasn't reached a majority in time, or has no state yet. Or the leader's program
     /// lacks the operation's level.
@@ -26,7 +26,7 @@ pub enum Error {
     NoRoom,
     /// The term of [`call_as_leader`](crate::Replica::call_as_leader) is over.
     NotLeader,
-    /// The operation is too long, or can't be encoded and decoded.
+    /// The operation is too long, or serde would change it.
     BadOperation(String),
     /// The closure has panicked, with this message. The server goes on.
     Panicked(String),
@@ -35,11 +35,14 @@ pub enum Error {
     Stopped,
     /// The [`RequestId`](crate::RequestId) belongs to another operation, which is done.
     ReusedId,
-    /// The state can't be encoded and decoded for a view or a backup, or a feed's cursor isn't a
+    /// Serde would change the state of a view or a backup, or a feed's cursor isn't a
     /// key of its table.
     BadState(String),
     /// The file of a [backup](crate::Replica::backup) exists, or can't be written.
     Backup(String),
+    /// At least this many rows were inserted behind the cursor of a [`Feed`](crate::Feed), or were
+    /// removed before it delivered them. See [`next_despite_skips`](crate::Feed::next_despite_skips).
+    SkippedRows(u64),
 }
 
 impl Error {
@@ -65,6 +68,7 @@ impl fmt::Display for Error {
             Self::ReusedId => "nothing was done: another operation has used this request id. Each operation needs its own",
             Self::BadState(why) => return write!(f, "the state can't be read in this way: {why}"),
             Self::Backup(why) => why,
+            Self::SkippedRows(count) => return write!(f, "the feed has skipped rows, at least {count}: their keys weren't above its cursor, or they were removed before their delivery. Use keys that grow, and go on with `Feed::next_despite_skips`"),
         })
     }
 }
@@ -99,7 +103,7 @@ pub enum ServerErrorKind {
     Io,
     /// The server has been removed from its cluster.
     Removed,
-    /// The server was [in the minority](crate::Builder::stop_in_minority).
+    /// The server is [in the minority](crate::Builder::stop_in_minority), or was before a restart.
     Differs,
     /// The machine or the server has panicked.
     Panicked,

@@ -7,19 +7,19 @@ use super::machine::Machine;
 use super::ops::{self, Op};
 use super::pending::Pending;
 use super::reads::ReadKind;
-use super::requests::Request;
+use super::request::Request;
 use super::service::MachineService;
+use super::tally::{StoredTally, Tally};
 use super::{Replica, Shared};
 use crate::Table;
 use crate::state::cbor::{self, STATE_DEPTH};
-use kvraft_host::thread::lock;
 use labgob::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
 use std::ops::Bound;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 
 const LOG: &str = "replicated::feeds";
 
@@ -53,15 +53,13 @@ impl<M: Machine> Replica<M> {
 
     /// Returns a feed of the table that `select` returns. All feeds with this `name` share one
     /// cursor, which begins before the table's first row.
-    ///
-    /// **New rows need higher keys than all earlier rows,** such as [`At::index`](crate::At::index).
+    /// Give new rows growing keys, such as [`At::index`](crate::At::index).
     pub fn feed<K, V>(
         &self,
         name: impl Into<String>,
         select: impl Fn(&M) -> &Table<K, V> + Send + Sync + 'static,
     ) -> Feed<M, K, V> {
-        let source =
-            Source { name: name.into(), select: Box::new(select), missed: Mutex::default() };
+        let source = Source { name: name.into(), select: Box::new(select) };
         Feed {
             server: Arc::clone(&self.shared),
             source: Arc::new(source),
@@ -74,9 +72,9 @@ impl<M: Machine> Replica<M> {
 /// Delivers the rows of a [`Table`] to an outside system: from the leader, in the order of their
 /// keys, and at least once. Run the same loop on every server.
 ///
-/// The servers replicate a *cursor*, which is the key of the last row that is delivered. The feed
-/// doesn't see a row that is inserted or changed at or below the cursor, or removed before it is
-/// delivered.
+/// The servers replicate a *cursor*, which is the key of the last row that is delivered. If a row
+/// is inserted at or below the cursor, or removed before it is delivered, the feed fails with
+/// [`Error::SkippedRows`]. It doesn't deliver a row again when its value changes.
 ///
 /// ```no_run,standalone_crate
 /// # use replicated::{At, Error, Machine, Replica, Table};
@@ -84,9 +82,10 @@ impl<M: Machine> Replica<M> {
 /// # struct Ledger { journal: Table<u64, String> }
 /// # impl Machine for Ledger { type Op = (); type Reply = (); fn apply(&mut self, _: &(), _: At) {} }
 /// # fn send(_: u64, _: Vec<(&u64, &String)>) -> std::io::Result<()> { Ok(()) }
-/// # fn deliver(server: Replica<Ledger>) {
+/// # fn deliver(server: Replica<Ledger>) -> Result<(), Error> {
 /// let feed = server.feed("warehouse", |ledger| &ledger.journal);
-/// while let Ok(batch) = feed.next().wait() {
+/// loop {
+///     let batch = feed.next().wait()?;
 ///     if send(batch.fencing_token(), batch.iter().collect()).is_ok() {
 ///         // After an error, this leader or the next one gets the rows again.
 ///         let _ = batch.done().wait();
@@ -104,41 +103,17 @@ pub struct Feed<M: Machine, K, V> {
     announced: Option<Arc<AtomicU64>>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnSkip {
+    Fail,
+    Deliver,
+}
+
 type Select<M, K, V> = Box<dyn Fn(&M) -> &Table<K, V> + Send + Sync>;
 
 struct Source<M, K, V> {
     name: String,
     select: Select<M, K, V>,
-    missed: Mutex<MissedRows>,
-}
-
-/// Notices the rows that a table gets while its feed finds nothing after the cursor.
-#[derive(Default)]
-struct MissedRows {
-    /// When the feed last found nothing: the term and the cursor's moves, and the table's inserts.
-    last: Option<((u64, u64), u64)>,
-    count: u64,
-}
-
-impl MissedRows {
-    fn on_no_rows(&mut self, feed: &str, position: (u64, u64), inserts: u64) {
-        let Some((last_position, last_inserts)) = self.last.replace((position, inserts)) else {
-            return;
-        };
-        if position != last_position || inserts <= last_inserts {
-            return;
-        }
-        let before = self.count;
-        self.count += inserts - last_inserts;
-        // There is a line each time the count doubles.
-        if self.count.checked_ilog2() != before.checked_ilog2() {
-            log::warn!(target: LOG,
-                "the feed {feed:?} has missed rows, at least {}: their keys aren't above its cursor, \
-                 or they were removed at once. Use keys that grow, such as `at.index`",
-                self.count
-            );
-        }
-    }
 }
 
 impl<M: Machine, K, V> Feed<M, K, V>
@@ -167,11 +142,25 @@ where
     /// It returns the same rows again until a batch is [done](Batch::done).
     ///
     /// # Errors
-    /// If the server has ended, if `select` panics, or if the cursor isn't a key of this table.
+    /// If rows were [skipped](Error::SkippedRows), if the server has ended, if `select` panics, or
+    /// if the cursor isn't a key of this table.
     pub fn next(&self) -> Pending<Batch<M, K, V>> {
+        self.wait_for_batch(OnSkip::Fail)
+    }
+
+    /// Does what [`next`](Self::next) does, but returns a batch in place of
+    /// [`Error::SkippedRows`], even an empty one. To go on without the skipped rows, call its
+    /// [`done`](Batch::done). To deliver those behind the cursor, call
+    /// [`resume_after`](Batch::resume_after).
+    pub fn next_despite_skips(&self) -> Pending<Batch<M, K, V>> {
+        self.wait_for_batch(OnSkip::Deliver)
+    }
+
+    fn wait_for_batch(&self, on_skip: OnSkip) -> Pending<Batch<M, K, V>> {
         self.server.backlogs.add(&self.source.name, self.source.clone());
         let feed = self.clone();
-        self.server.read(ReadKind::AsLeader, move |state| feed.batch(state.service()).transpose())
+        self.server
+            .read(ReadKind::AsLeader, move |state| feed.batch(state.service(), on_skip).transpose())
     }
 
     /// Reads the key of the last row that is delivered, linearizably and at any server.
@@ -182,27 +171,46 @@ where
         })
     }
 
-    fn batch(&self, service: &MachineService<M>) -> Result<Option<Batch<M, K, V>>, Error> {
-        let Some(leadership) = Leadership::of(service) else { return Ok(None) };
+    fn batch(
+        &self,
+        service: &MachineService<M>,
+        on_skip: OnSkip,
+    ) -> Result<Option<Batch<M, K, V>>, Error> {
+        let Some(cursors) = service.cursors() else { return Ok(None) };
+        let name = &self.source.name;
         let table = (self.source.select)(&service.machine);
         let (after, moves) = self.source.cursor(service)?;
+        let tally = StoredTally::of(cursors, name);
+        let skipped = match (tally.present, cursors.of(name)) {
+            (Some(earlier), Some(cursor)) => {
+                Tally::new(table, after.as_ref(), cursor).skipped_since(&earlier)
+            }
+            _ => 0,
+        };
+        if skipped > 0 && on_skip == OnSkip::Fail {
+            let error = Error::SkippedRows(skipped);
+            log::error!(target: LOG, "{name:?}: {error}");
+            return Err(error);
+        }
         let rows: Vec<_> =
             table.shared_rows(&keys_after(after.as_ref())).take(self.limit).cloned().collect();
         let must_announce =
-            self.announced.as_ref().is_some_and(|it| it.load(Relaxed) < leadership.fencing_token);
-        if rows.is_empty() && !must_announce {
-            let Source { name, missed, .. } = &*self.source;
-            lock(missed).on_no_rows(name, (leadership.term, moves), table.inserts);
+            self.announced.as_ref().is_some_and(|it| it.load(Relaxed) < cursors.fencing_token);
+        if rows.is_empty() && !must_announce && skipped == 0 {
             return Ok(None);
         }
-        let to = Cursor { key: encode_key(rows.last().map(|(key, _)| key))?, moves: moves + 1 };
+        let last = rows.last().map(|(key, _)| key).or(after.as_ref());
+        let to = Cursor { key: encode_key(last)?, moves: moves + 1 };
         Ok(Some(Batch {
             server: Arc::clone(&self.server),
             rows,
             after,
-            fencing_token: leadership.fencing_token,
+            table: table.clone(),
+            tally,
+            has_skipped: skipped > 0,
+            fencing_token: cursors.fencing_token,
             announced: self.announced.clone(),
-            done: CursorMove { feed: self.source.name.clone(), term: leadership.term, to },
+            done: CursorMove { feed: name.clone(), term: cursors.term, to },
         }))
     }
 }
@@ -211,9 +219,9 @@ fn keys_after<K>(cursor: Option<&K>) -> (Bound<&K>, Bound<&K>) {
     (cursor.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)
 }
 
-fn encode_key<K: Serialize>(key: Option<&K>) -> Result<Bytes, Error> {
+fn encode_key<K: Serialize + DeserializeOwned>(key: Option<&K>) -> Result<Bytes, Error> {
     match key {
-        Some(key) => ops::encode(key).map_err(Error::BadState),
+        Some(key) => ops::encode(key, STATE_DEPTH).map_err(Error::BadState),
         None => Ok(Bytes::default()),
     }
 }
@@ -270,6 +278,10 @@ pub struct Batch<M: Machine, K, V> {
     server: Arc<Shared<M>>,
     rows: Vec<(K, Arc<V>)>,
     after: Option<K>,
+    /// The table from which the rows were read.
+    table: Table<K, V>,
+    tally: StoredTally,
+    has_skipped: bool,
     fencing_token: u64,
     announced: Option<Arc<AtomicU64>>,
     done: CursorMove,
@@ -293,11 +305,16 @@ impl<M: Machine, K, V> Batch<M, K, V> {
     }
 
     /// Moves the cursor past these rows. Call it when the outside system has stored them. After an
-    /// error, they may be delivered again.
-    pub fn done(self) -> Pending<()> {
+    /// error, they may be delivered again. The move goes on if its result is dropped.
+    pub fn done(self) -> Pending<()>
+    where
+        K: Ord,
+    {
         self.end_announcement();
-        if !self.rows.is_empty() {
-            return self.move_cursor();
+        if !self.rows.is_empty() || self.has_skipped {
+            let last = self.rows.last().map(|(key, _)| key).or(self.after());
+            let tally = Tally::new(&self.table, last, &self.done.to);
+            return self.move_cursor(Some(tally));
         }
         let (promise, pending) = Pending::new();
         let _ = promise.send(Ok(()));
@@ -307,19 +324,19 @@ impl<M: Machine, K, V> Batch<M, K, V> {
     /// Moves the cursor to any key, or before the first row for `None`. Call it in place of
     /// [`done`](Batch::done) if the outside system has lost rows, or has later ones already. Like
     /// `done`, it does nothing if another batch has moved the cursor meanwhile.
-    ///
-    /// Added in version 0.6.0. Earlier feeds fail with [`Error::BadState`] while a cursor is back
-    /// at `None`.
     pub fn resume_after(mut self, key: Option<&K>) -> Pending<()>
     where
-        K: Serialize,
+        K: Ord + Serialize + DeserializeOwned,
     {
         self.done.to.key = match encode_key(key) {
             Ok(key) => key,
             Err(error) => return Pending::failed(error),
         };
         self.end_announcement();
-        self.move_cursor()
+        // The program itself skips the rows that the table may yet get up to such a key.
+        let is_ahead = key > self.table.last_key_value().map(|(last, _)| last).max(self.after());
+        let tally = if is_ahead { None } else { Some(Tally::new(&self.table, key, &self.done.to)) };
+        self.move_cursor(tally)
     }
 
     fn end_announcement(&self) {
@@ -328,7 +345,11 @@ impl<M: Machine, K, V> Batch<M, K, V> {
         }
     }
 
-    fn move_cursor(self) -> Pending<()> {
+    fn move_cursor(self, tally: Option<Tally>) -> Pending<()> {
+        if let Some(tally) = tally {
+            let op = Op::MoveCursor(Box::new(self.tally.entry_before(&self.done, tally)));
+            drop(self.server.send_unlimited(|permit| Request::move_cursor(op, permit)));
+        }
         let op = Op::MoveCursor(Box::new(self.done));
         self.server.send(labgob::encoded_len(&op), |permit| Request::move_cursor(op, permit))
     }

@@ -84,7 +84,8 @@ pub trait Machine: Serialize + DeserializeOwned + Send + 'static {
 
     /// Converts the state to the level `at.level`. All servers call it once for each level from 1
     /// on, at the same entry: before the first operation of that level, or after
-    /// [`Replica::upgrade`](crate::Replica::upgrade). A new cluster begins at level 0, too.
+    /// [`Replica::upgrade`](crate::Replica::upgrade). A new cluster does that for all levels before
+    /// its first operation.
     ///
     /// The server does nothing else meanwhile. So convert the rows of a large table when they are
     /// next used, or some in each operation.

@@ -7,16 +7,24 @@ use super::cursors::CursorMove;
 use super::error::Error;
 use super::machine::Machine;
 use crate::state::cbor::{self, OP_DEPTH, STATE_DEPTH};
-use crate::state::check;
+use crate::state::{check, lost_fields};
 use kvraft_rsm::Stamp;
+use kvraft_rsm::internal::panic_text;
 use labgob::Bytes;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-
-const LOG: &str = "replicated::calls";
+use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The length of an encoded operation or reply. `Once` remembers replies of this length.
 pub const MAX_BYTES: usize = 4 << 20;
+
+/// A thread keeps a buffer of at most this size for its next value.
+const MAX_BUFFER: usize = 16 << 10;
+
+thread_local! {
+    static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// An operation in the log. New variants go to the end.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,7 +65,7 @@ pub enum Reply {
 }
 
 impl Op {
-    /// Encodes an operation, and checks that the servers can decode it.
+    /// Encodes an operation, and checks that the servers decode the same one.
     pub fn of<M: Machine>(op: &M::Op, term: Option<u64>) -> Result<Self, Error> {
         let (level, known) = (M::level(op), M::LEVEL);
         if level > known {
@@ -65,9 +73,7 @@ impl Op {
                 "it has level {level}, but `Machine::LEVEL` is {known}"
             )));
         }
-        let op = encode(op).map_err(Error::BadOperation)?;
-        let decoded = decode_op::<M>(&op).map_err(Error::BadOperation)?;
-        log_difference(&op, &decoded);
+        let op = encode(op, OP_DEPTH).map_err(Error::BadOperation)?;
         Ok(Self::Apply { stamp: Stamp::default(), level, term, op })
     }
 
@@ -91,6 +97,15 @@ impl Reply {
     /// asked, so this can't be a variant.
     pub const REUSED_ID: Self = Self::BadOperation(String::new());
 
+    /// Encodes the reply of a machine, and checks that its caller decodes the same one.
+    pub fn of<T: Serialize + DeserializeOwned>(reply: &T) -> Self {
+        match catch_unwind(AssertUnwindSafe(|| encode(reply, STATE_DEPTH))) {
+            Ok(Ok(bytes)) => Self::Applied(bytes),
+            Ok(Err(why)) => Self::BadReply(why),
+            Err(panic) => Self::BadReply(panic_text(&*panic).into()),
+        }
+    }
+
     pub fn decode<M: Machine>(self) -> Result<M::Reply, Error> {
         cbor::decode_known(&self.into_bytes()?, STATE_DEPTH)
             .map_err(|why| Error::BadReply(why.to_string()))
@@ -110,31 +125,22 @@ impl Reply {
     }
 }
 
-/// Logs the first operation of this process that comes back as another one.
-fn log_difference(encoded: &[u8], decoded: &impl Serialize) {
-    static HAS_LOGGED: AtomicBool = AtomicBool::new(false);
-    if log::log_enabled!(target: LOG, log::Level::Error)
-        && !HAS_LOGGED.load(Relaxed)
-        && let Ok(again) = encode(decoded)
-        && let Some(difference) = check::compare(encoded, &again)
-    {
-        HAS_LOGGED.store(true, Relaxed);
-        log::error!(target: LOG,
-            "an operation comes back from the log as another one: {difference}. All servers apply \
-             the second. The usual causes are `#[serde(untagged)]` and a flattened `Option`"
-        );
+/// Encodes a value of at most `depth` levels, unless it is too long, or serde would change it.
+pub fn encode<T: Serialize + DeserializeOwned>(value: &T, depth: usize) -> Result<Bytes, String> {
+    let mut bytes = BUFFER.try_with(Cell::take).unwrap_or_default();
+    bytes.clear();
+    check::encode(value, &mut bytes, depth).map_err(|why| why.to_string())?;
+    if bytes.len() > MAX_BYTES {
+        return Err(format!("it has {} bytes, and the limit is {MAX_BYTES}", bytes.len()));
     }
-}
-
-pub fn encode(value: &impl Serialize) -> Result<Bytes, String> {
-    let mut bytes = Vec::with_capacity(256);
-    cbor::encode_into(value, &mut bytes).map_err(|why| why.to_string())?;
-    match bytes.len() {
-        ..=MAX_BYTES => Ok(bytes.into()),
-        length => Err(format!("it has {length} bytes, and the limit is {MAX_BYTES}")),
+    let encoded = Bytes::from(&bytes[..]);
+    if bytes.capacity() <= MAX_BUFFER {
+        // The thread may be ending.
+        let _ = BUFFER.try_with(|it| it.set(bytes));
     }
+    Ok(encoded)
 }
 
 pub fn decode_op<M: Machine>(bytes: &[u8]) -> Result<M::Op, String> {
-    cbor::decode(bytes, OP_DEPTH).map_err(|why| why.to_string())
+    lost_fields::decode(bytes, OP_DEPTH).map_err(|why| why.to_string())
 }

@@ -20,7 +20,8 @@ use std::time::{Duration, Instant};
 /// The result of a request that has begun. Use `.await`, on any runtime, or [`wait`](Pending::wait)
 /// without one.
 ///
-/// If it is dropped, an operation goes on. A wait for a condition and a client's read end.
+/// Dropping it cancels the request, unless it is [detached](Pending::detach). An operation that
+/// hasn't begun then never begins. One that has been sent may still take effect.
 #[must_use = "the request may fail"]
 pub struct Pending<T, E = Error> {
     /// `None` after its result is taken.
@@ -43,8 +44,6 @@ pub trait Remote<T, E>: Send + UnwindSafe + RefUnwindSafe {
     fn resume(&mut self);
 
     fn cancel(&self);
-
-    fn cancel_on_drop(&mut self);
 }
 
 pub fn channel<T, E>() -> (Promise<T, E>, Receiver<T, E>) {
@@ -70,6 +69,16 @@ impl<T, E: From<Error>> Pending<T, E> {
 
     pub(crate) fn remote(receiver: Receiver<T, E>, call: Box<dyn Remote<T, E>>) -> Self {
         Self { receiver: Some(receiver), remote: Some(call) }
+    }
+
+    /// Lets the request go on until its result or its timeout, without waiting for it. It can take
+    /// effect after later calls.
+    pub fn detach(self)
+    where
+        T: Send + 'static,
+        E: Send + 'static,
+    {
+        kvraft_host::calls::detach(self);
     }
 
     /// Blocks this thread until the result is there.

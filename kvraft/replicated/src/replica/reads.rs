@@ -75,6 +75,8 @@ struct Confirmed<V> {
 ///
 /// Only conditions become `failed` or `unmet`. Any other read that fails is `finished`.
 pub struct Reads<V> {
+    /// Whether only local reads may see the state, because its level is about to rise.
+    pub are_held: bool,
     new: Vec<Read<V>>,
     confirmed: Vec<Confirmed<V>>,
     /// Conditions that the state with this count of `changes` doesn't meet.
@@ -94,6 +96,7 @@ pub struct Reads<V> {
 impl<V> Reads<V> {
     pub fn new() -> Self {
         Self {
+            are_held: false,
             new: Vec::new(),
             confirmed: Vec::new(),
             unmet: Vec::new(),
@@ -164,7 +167,10 @@ impl<V> Reads<V> {
             self.changes = changes;
             self.finished.extend(self.unmet.extract_if(.., |read| read.run(state)));
         }
-        for Confirmed { batch, .. } in self.confirmed.extract_if(.., |it| it.index <= applied) {
+        let is_ready = |it: &mut Confirmed<V>| {
+            it.index <= applied && (!self.are_held || it.batch.reads[0].kind == ReadKind::Local)
+        };
+        for Confirmed { batch, .. } in self.confirmed.extract_if(.., is_ready) {
             for mut read in batch.reads {
                 if read.run(state) {
                     self.finished.push(read);

@@ -7,7 +7,7 @@ use super::machine::Machine;
 use super::ops::{Op, Reply, decode_op};
 use super::pending::Pending;
 use super::reads::ReadKind;
-use super::requests::{Request, State};
+use super::request::{Request, State};
 use crate::client::protocol::MAX_MACHINE_CALLS;
 use kvraft_host::inbox::{Inbox, Permit};
 use kvraft_host::thread::lock;

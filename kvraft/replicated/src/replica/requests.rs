@@ -10,117 +10,34 @@ use super::difference::Difference;
 use super::duties::{Duties, Needs};
 use super::error::Error;
 use super::machine::Machine;
+use super::new_cluster::NewCluster;
 use super::ops::{Op, Reply};
-use super::pending::{Pending, Promise, watcher};
-use super::reads::{Read, ReadBatch, ReadKind, Reads};
-use super::request_id::RequestId;
+use super::reads::{ReadBatch, Reads};
+use super::request::{Caller, Request, State};
 use super::service::MachineService;
 use super::snapshots::{LongSaves, SnapshotTimer};
 use super::status::Status;
-use kvraft_host::calls::{CallResult, Callable, Calls, Failure};
+use kvraft_host::calls::{CallResult, Callable, Calls, Failure, Waiting};
 use kvraft_host::dispatch::Cx;
 use kvraft_host::inbox::Permit;
 use kvraft_host::{CallError, Server, Stopwatch, list_members};
-use kvraft_rsm::{ClientId, NoAnswer, Once, Outcome, Seq, SessionId, Stamp};
+use kvraft_rsm::{NoAnswer, Outcome, Stamp};
 use labrpc::Instant;
 use raft::{Consensus, Index, Term};
 use std::time::Duration;
-
-pub type State<M> = Once<MachineService<M>>;
-
-/// What a program asks of its server.
-pub enum Request<M: Machine> {
-    Operation {
-        op: Op,
-        once: Option<(SessionId, Seq)>,
-        caller: Caller<M>,
-        permit: Permit,
-    },
-    Read(Read<State<M>>),
-    /// Raises the level of the state to that of the program. The read waits for that.
-    Upgrade(Read<State<M>>),
-}
-
-impl<M: Machine> Request<M> {
-    pub fn call(op: Op, id: Option<RequestId>, permit: Permit) -> (Self, Pending<M::Reply>) {
-        let (promise, pending) = Pending::new();
-        // Each id is a session of its own, with a single operation.
-        let once = id.map(|RequestId(session)| (session, Seq::new(1)));
-        (Self::Operation { op, once, caller: Caller::Program(promise), permit }, pending)
-    }
-
-    pub fn remote_call(op: Op, once: (SessionId, Seq), permit: Permit) -> (Self, Pending<Reply>) {
-        let (promise, pending) = Pending::new();
-        (Self::Operation { op, once: Some(once), caller: Caller::Remote(promise), permit }, pending)
-    }
-
-    pub fn move_cursor(op: Op, permit: Permit) -> (Self, Pending<()>) {
-        let (promise, pending) = Pending::new();
-        (Self::Operation { op, once: None, caller: Caller::Feed(promise), permit }, pending)
-    }
-
-    pub fn read<T: Send + 'static>(
-        kind: ReadKind,
-        look: impl FnMut(&State<M>) -> Option<Result<T, Error>> + Send + 'static,
-        permit: Permit,
-    ) -> (Self, Pending<T>) {
-        let (watcher, pending) = watcher(look);
-        (Self::Read(Read { kind, watcher, _permit: permit }), pending)
-    }
-
-    /// An id from an old state would be too old from the start, so this is a linearizable read.
-    pub fn id(random: u64, permit: Permit) -> (Self, Pending<RequestId>) {
-        let client = ClientId::new(random);
-        let id = move |it: &State<M>| Some(Ok(RequestId(SessionId { client, since: it.writes() })));
-        Self::read(ReadKind::Linearizable, id, permit)
-    }
-
-    pub fn upgrade(permit: Permit) -> (Self, Pending<()>) {
-        let (watcher, pending) =
-            watcher(|it: &State<M>| (it.service().now().level >= M::LEVEL).then_some(Ok(())));
-        (Self::Upgrade(Read { kind: ReadKind::Condition, watcher, _permit: permit }), pending)
-    }
-
-    /// Answers that the server has ended.
-    pub fn refuse(self) {
-        match self {
-            Self::Operation { caller, .. } => caller.answer(Err(Error::Stopped)),
-            // A read answers when it is dropped.
-            Self::Read(_) | Self::Upgrade(_) => {}
-        }
-    }
-}
-
-/// Who has sent an operation.
-pub enum Caller<M: Machine> {
-    Program(Promise<M::Reply>),
-    /// A `Client`, which decodes the reply itself.
-    Remote(Promise<Reply>),
-    /// A feed that moves its cursor.
-    Feed(Promise<()>),
-}
-
-impl<M: Machine> Caller<M> {
-    fn answer(self, result: Result<Reply, Error>) {
-        // The program may have dropped its side.
-        match (self, result) {
-            (Self::Program(promise), result) => {
-                drop(promise.send(result.and_then(Reply::decode::<M>)));
-            }
-            (Self::Remote(promise), result) => drop(promise.send(result)),
-            (Self::Feed(promise), Ok(Reply::Index(_))) => drop(promise.send(Ok(()))),
-            (Self::Feed(promise), result) => {
-                drop(promise.send(result.and_then(Reply::decode::<M>).map(drop)));
-            }
-        }
-    }
-}
 
 /// Who waits for the result of a call to the leader.
 enum Waiter<M: Machine> {
     Operation { caller: Caller<M>, has_id: bool, _permit: Permit },
     Reads(ReadBatch<State<M>>),
     Raise,
+    NewCluster,
+}
+
+impl<M: Machine> Waiting for Waiter<M> {
+    fn is_dropped(&self) -> bool {
+        matches!(self, Self::Operation { caller, .. } if caller.is_dropped())
+    }
 }
 
 /// The options of a server that its requests need.
@@ -153,10 +70,7 @@ pub struct Requests<M: Machine> {
     long_saves: LongSaves,
     comparison: Comparison,
     duties: Duties,
-    /// Whether the state is unused, and below the program's level. Calls then wait for an upgrade
-    /// that was asked for, or they would get the rules of a version that never ran here. With a
-    /// used state they must not wait, because a rolling upgrade can take long.
-    is_new_below_level: bool,
+    new_cluster: NewCluster,
     stops_in_minority: bool,
     has_ended: bool,
     /// The servers with which the cluster has begun.
@@ -178,7 +92,7 @@ impl<M: Machine> Requests<M> {
             long_saves: LongSaves::default(),
             comparison: Comparison::default(),
             duties: Duties::new(settings.time_of_day),
-            is_new_below_level: M::LEVEL != 0,
+            new_cluster: NewCluster::new(M::LEVEL),
             stops_in_minority: settings.stops_in_minority,
             has_ended: false,
             founders: Vec::new(),
@@ -208,8 +122,7 @@ impl<M: Machine> Requests<M> {
                 }
                 Request::Read(read) => self.reads.add(read),
                 Request::Upgrade(read) => {
-                    self.duties.want_level(now);
-                    self.calls.blocks_new_calls = self.is_new_below_level;
+                    self.duties.wants_level = true;
                     self.reads.add(read);
                 }
             }
@@ -227,23 +140,17 @@ impl<M: Machine> Requests<M> {
         cx: &mut Cx<'_, MachineService<M>>,
         status: &runtime::Status,
     ) {
-        if let Some(op) = self.duties.next_raise::<M>(self.status.level, cx.now) {
-            self.calls.add(op, None, Waiter::Raise, cx.now);
-        }
+        self.follow_level(server, cx.now);
         if let Some(pace) = &mut self.calls.pace {
             // The leader may be the server whose state is wrong.
             pace.may_skip = self.status.difference.is_none();
         }
         self.calls.advance(clients, server, cx, status);
-        self.has_ended = server.server().has_stopped() || self.reason_to_stop().is_some();
+        self.has_ended = server.server().has_stopped();
         self.take_results(cx.now);
         self.commits.advance(server, cx);
         self.long_saves.advance(server, cx.now);
         let service = server.server().service().service();
-        if !service.is_unused || service.now().level >= M::LEVEL {
-            self.is_new_below_level = false;
-            self.calls.blocks_new_calls = false;
-        }
         let fencing_token = self.reads.waits_to_lead();
         let needs = Needs { format_2: fencing_token || service.has_tables(), fencing_token };
         let changes = service.changes;
@@ -252,9 +159,55 @@ impl<M: Machine> Requests<M> {
             self.comparison.advance(server, cx, needs.format_2);
         }
         self.update_status(server, cx.now);
+        if let Some(difference) = self.reason_to_stop() {
+            server.halt(difference.to_string());
+            self.withhold_answers();
+        }
+        self.follow_level(server, cx.now);
         self.duties.lead(server, cx, self.status.leading_term, needs, &self.comparison);
         self.show_state(server);
         self.reads.expire(cx.now);
+    }
+
+    /// Raises the level if the program has asked for that, or if the cluster is new.
+    fn follow_level(&mut self, server: &Server<MachineService<M>>, now: Instant) {
+        if M::LEVEL == 0 {
+            return;
+        }
+        let replica = server.server();
+        let (state, level) = (replica.service(), replica.service().service().now().level);
+        // A snapshot can come before the first operation.
+        let is_unused = state.service().is_unused || state.writes() == 0;
+        self.new_cluster.update(is_unused && level < M::LEVEL, replica.applied().get());
+        // In a rolling upgrade, the earlier program's level is enough until this one asks for more.
+        let common = self.comparison.lowest_level(M::LEVEL, now);
+        let (is_possible, wants_level) = (self.new_cluster.is_possible(), self.duties.wants_level);
+        self.reads.are_held = is_possible && level < common;
+        self.calls.blocks_new_calls = is_possible && (level < common || wants_level);
+        if self.new_cluster.take_question(now) {
+            self.calls.add(Op::ReadIndex, None, Waiter::NewCluster, now);
+        }
+        let wanted = if self.new_cluster.is_certain() && level < common {
+            common
+        } else if wants_level {
+            M::LEVEL
+        } else {
+            level
+        };
+        if self.duties.take_raise(level < wanted, now) {
+            self.calls.add(Op::raise(wanted), None, Waiter::Raise, now);
+        }
+    }
+
+    /// Keeps back all that a wrong state has computed in this turn.
+    fn withhold_answers(&mut self) {
+        (self.has_ended, self.status.leading_term) = (true, None);
+        self.reads = Reads::new();
+        for (_, result) in &mut self.unsent {
+            if result.is_ok() {
+                *result = Err(Error::Unknown);
+            }
+        }
     }
 
     fn show_state(&mut self, server: &Server<MachineService<M>>) {
@@ -269,7 +222,7 @@ impl<M: Machine> Requests<M> {
         }
     }
 
-    /// Returns the difference because of which the program wants this server to stop.
+    /// Returns the difference because of which this server must stop.
     pub fn reason_to_stop(&self) -> Option<&Difference> {
         self.status.difference.as_ref().filter(|it| it.is_in_minority && self.stops_in_minority)
     }
@@ -301,6 +254,10 @@ impl<M: Machine> Requests<M> {
                     self.unsent.push((caller, reply_of(result, has_id, self.has_ended)));
                 }
                 Waiter::Raise => self.duties.on_raise_ended(now),
+                Waiter::NewCluster => match result {
+                    Ok(Outcome::Done(Reply::Index(index))) => self.new_cluster.on_index(index),
+                    _ => self.new_cluster.on_failure(now),
+                },
             }
         }
     }
@@ -361,8 +318,12 @@ impl<M: Machine> Requests<M> {
             self.commits.next_wakeup(),
             self.snapshots.next_wakeup(),
         ];
-        let own = [self.comparison.next_wakeup(), self.duties.next_wakeup()];
-        let own = if self.has_ended { [None, None] } else { own };
+        let own = [
+            self.comparison.next_wakeup(),
+            self.duties.next_wakeup(),
+            self.new_cluster.next_wakeup(),
+        ];
+        let own = if self.has_ended { [None; 3] } else { own };
         all.into_iter().chain(own).flatten().min()
     }
 

@@ -2,12 +2,13 @@
 
 mod snapshot;
 
-pub use snapshot::{FrozenService, reload};
+pub use snapshot::FrozenService;
 
 use super::cursors::Cursors;
 use super::digests::OwnDigests;
 use super::machine::{At, Machine};
-use super::ops::{Op, Reply, decode_op, encode};
+use super::ops::{Op, Reply, decode_op};
+use crate::state::check::reload;
 use crate::state::digest;
 use crate::state::frozen::Garbage;
 use kvraft_rsm::internal::Hooks;
@@ -60,7 +61,7 @@ impl<M: Machine> MachineService<M> {
     /// Begins with what a snapshot keeps of a machine.
     ///
     /// # Errors
-    /// If the machine can't be saved and loaded.
+    /// If the machine can't be saved and loaded, or would change.
     pub fn new(machine: M) -> Result<Self, String> {
         let loaded = reload(&machine)
             .map_err(|why| format!("the initial state can't be saved and loaded: {why}"))?;
@@ -155,7 +156,7 @@ impl<M: Machine> MachineService<M> {
         let reply = self.machine.apply(&op, self.now());
         self.on_change();
         self.digests.on_reply(self.position.index, &reply);
-        encode(&reply).map_or_else(Reply::BadReply, Reply::Applied)
+        Reply::of(&reply)
     }
 
     fn apply_to_cursors(&mut self, op: &Op) -> Reply {

@@ -6,6 +6,7 @@ use super::machine::{At, Machine};
 use super::pending::Pending;
 use super::reads::ReadKind;
 use super::service::FrozenService;
+use crate::state::check;
 use crate::state::frozen::Frozen;
 use kvraft_host::operator::backup::{BackupWriter, create_backup};
 use kvraft_host::thread::STACK_BYTES;
@@ -57,7 +58,8 @@ impl<M: Machine> Replica<M> {
     pub fn view(&self) -> Pending<View<M>> {
         self.shared.read(ReadKind::Linearizable, |state| {
             let service = state.service();
-            let copy = Frozen::new(&service.machine).and_then(|mut frozen| frozen.thaw());
+            let copy =
+                Frozen::new(&service.machine).and_then(|mut frozen| check::thaw(&mut frozen));
             let view = copy.map(|state| View { state, at: service.now() });
             Some(view.map_err(|why| Error::BadState(why.to_string())))
         })
@@ -68,7 +70,7 @@ impl<M: Machine> Replica<M> {
     ///
     /// A thread of its own writes the file from a [view](Replica::view), which takes as long as it
     /// needs. The file gets its name when it is complete and on the disk. Of several backups with
-    /// one name, the first that is complete succeeds.
+    /// one name, the first that is complete succeeds. The backup goes on if its result is dropped.
     pub fn backup(&self, file: impl Into<PathBuf>) -> Pending<u64> {
         let frozen = self.shared.read(ReadKind::Linearizable, |state| {
             let frozen = state.service().freeze().map_err(|why| Error::BadState(why.to_string()));

@@ -20,11 +20,11 @@ mod inspect;
 #[cfg(test)]
 mod tests;
 
-pub use decoder::{decode, decode_known, decode_next, decode_root};
-pub use encoder::{encode_into, encode_root};
+pub use decoder::{Buffered, decode, decode_known, decode_next, decode_root};
+pub use encoder::{Types, encode_into, encode_root};
 #[cfg(any(feature = "testing", doc))]
 pub use inspect::describe_without_empty_fields;
-pub use inspect::{describe, path_to, unordered_digest};
+pub use inspect::{describe, path_to, unordered_digest, visit_leaves};
 
 use std::fmt;
 
@@ -61,6 +61,10 @@ pub type Result<T = ()> = std::result::Result<T, Error>;
 
 pub fn has_empty_map_at(bytes: &[u8], offset: usize) -> bool {
     bytes.get(offset..).is_some_and(|rest| rest.starts_with(&[MAP, END]))
+}
+
+pub fn unknown_field(name: &str) -> Error {
+    Error(format!("unknown field `{name}`, whose value would be lost").into())
 }
 
 pub fn too_deep() -> Error {

@@ -6,100 +6,130 @@
 //! 2. Each server saves a snapshot, and trims its log.
 //! 3. After a restart, no server can load its snapshot.
 //!
-//! Values lack `PartialEq`, so the second check encodes the decoded value, and compares the bytes.
+//! Values lack `PartialEq`, so the second check encodes the decoded value, and compares the bytes
+//! and the [types](cbor::Types).
 
 use super::cbor::{self, Error, Result, STATE_DEPTH};
 use super::difference::{FirstDifference, Order};
 use super::frozen::Frozen;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::any::type_name;
+use std::mem::discriminant;
 
-/// A root above this size is compared in only one of this many saves, because the server does
-/// nothing else meanwhile. It is always decoded.
-const LARGE_ROOT: usize = 1 << 20;
-const LARGE_TURNS: u64 = 8;
-
-/// Returns where two encodings differ in more than the order of elements.
-pub fn compare(before: &[u8], after: &[u8]) -> Option<FirstDifference> {
-    if before == after || cbor::unordered_digest(before) == cbor::unordered_digest(after) {
-        return None;
-    }
-    FirstDifference::between(&cbor::describe(before), &cbor::describe(after), Order::Ignored)
+/// Returns whether two encodings differ at most in the order of elements.
+#[inline]
+pub fn is_same(one: &[u8], other: &[u8]) -> bool {
+    one == other || cbor::unordered_digest(one) == cbor::unordered_digest(other)
 }
 
-/// Checks the values of a state while it is saved.
+/// Appends a value to `bytes`, unless it would come back as another one, or not at all.
+#[inline]
+pub fn encode<T: Serialize + DeserializeOwned>(
+    value: &T,
+    bytes: &mut Vec<u8>,
+    depth: usize,
+) -> Result {
+    round_trip(value, bytes, depth, &String::new).map(drop)
+}
+
+/// `path` returns where the value is, for errors. The decoded value is returned.
+#[inline]
+fn round_trip<T: Serialize + DeserializeOwned>(
+    value: &T,
+    bytes: &mut Vec<u8>,
+    depth: usize,
+    path: &dyn Fn() -> String,
+) -> Result<T> {
+    let start = bytes.len();
+    let types = cbor::encode_into(value, bytes)?;
+    let end = bytes.len();
+    let decoded: T = cbor::decode(&bytes[start..], depth).map_err(|why| below(&path(), why))?;
+    let has_same_types =
+        cbor::encode_into(&decoded, bytes)? == types && is_same_variant(value, &decoded);
+    let (before, after) = bytes[start..].split_at(end - start);
+    if !has_same_types || !is_same(before, after) {
+        return Err(changed(before, after, &path()));
+    }
+    bytes.truncate(end);
+    Ok(decoded)
+}
+
+/// The variants of an `untagged` enum can have the same bytes and types. Those of a `Cow` are equal.
+#[inline]
+fn is_same_variant<T>(one: &T, other: &T) -> bool {
+    discriminant(one) == discriminant(other) || type_name::<T>().contains("::Cow<")
+}
+
+/// Returns what a snapshot keeps of a state, unless that is another state.
+pub fn reload<M: Serialize + DeserializeOwned>(state: &M) -> Result<M> {
+    round_trip(state, &mut Vec::new(), STATE_DEPTH, &String::new)
+}
+
+/// Thaws a state, unless its root comes back as another value.
+pub fn thaw<M: Serialize + DeserializeOwned>(frozen: &mut Frozen) -> Result<M> {
+    let decoded: M = frozen.thaw()?;
+    let mut again = Frozen::new(&decoded)?;
+    if frozen.places.is_empty() {
+        again.inline(|_| true)?;
+    } else if again.places.len() != frozen.places.len() {
+        // Only `frozen` has the rows of a table within `flatten` in its root so far.
+        again.thaw::<M>()?;
+    }
+    if again.types != frozen.types || !is_same(&frozen.root, &again.root) {
+        return Err(changed(&frozen.root, &again.root, ""));
+    }
+    Ok(decoded)
+}
+
+#[cold]
+fn below(path: &str, why: Error) -> Error {
+    if path.is_empty() { why } else { Error(format!("{path}: {why}").into()) }
+}
+
+#[cold]
+fn changed(before: &[u8], after: &[u8], path: &str) -> Error {
+    let (before, after) = (cbor::describe(before), cbor::describe(after));
+    let what = match FirstDifference::between(&before, &after, Order::Ignored) {
+        Some(difference) => difference.below(path).to_string(),
+        None if path.is_empty() => format!("a part of {before:.100} comes back as another variant"),
+        None => format!("a part of `{path}` comes back as another variant"),
+    };
+    let advice = "Look for `#[serde(untagged)]` or a flattened `Option`";
+    Error(format!("serde changes a value: {what}. {advice}").into())
+}
+
+/// Checks the rows of a state while it is saved.
 #[derive(Default)]
-pub struct RoundTrip {
-    /// The root, if it has tables.
+pub struct RowCheck {
     root: Vec<u8>,
     /// The place in the root of the table whose rows are checked.
     offset: usize,
-    /// How many roots have been checked.
-    roots: u64,
-    buffer: Vec<u8>,
-    /// Whether a difference has been found before. Describing one takes long.
-    is_known: bool,
-    /// The first value that has come back as another one, until it is reported.
-    pub difference: Option<FirstDifference>,
 }
 
-impl RoundTrip {
-    pub fn root<M: Serialize + DeserializeOwned>(&mut self, frozen: &mut Frozen) -> Result {
-        let decoded: M = frozen.thaw()?;
-        self.root = if frozen.places.is_empty() { Vec::new() } else { frozen.root.clone() };
-        let is_skipped = frozen.root.len() > LARGE_ROOT && !self.roots.is_multiple_of(LARGE_TURNS);
-        self.roots += 1;
-        if self.is_known || is_skipped {
-            return Ok(());
-        }
-        let mut again = Frozen::new(&decoded)?;
-        drop(decoded);
-        if frozen.places.is_empty() {
-            again.inline(|_| true)?;
-        }
-        // Otherwise one root has the rows of a table within `flatten`, and the other lacks them.
-        if again.places.len() == frozen.places.len() {
-            self.note(compare(&frozen.root, &again.root));
-        }
-        Ok(())
+impl RowCheck {
+    pub fn new(frozen: &Frozen) -> Self {
+        let root = if frozen.places.is_empty() { Vec::new() } else { frozen.root.clone() };
+        Self { root, offset: 0 }
     }
 
     pub fn begin_table(&mut self, offset: usize) {
         self.offset = offset;
     }
 
-    pub fn row<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned>(
-        &mut self,
-        key: &[u8],
-        value: &[u8],
+    /// Appends a row to `bytes`, unless it would come back as another one, or not at all.
+    pub fn encode<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned>(
+        &self,
+        key: &K,
+        value: &V,
+        bytes: &mut Vec<u8>,
     ) -> Result {
-        let found = self.value::<K>(key).and_then(|of_key| Ok(of_key.or(self.value::<V>(value)?)));
-        let path =
-            || format!("{}[{:.100}]", cbor::path_to(&self.root, self.offset), cbor::describe(key));
-        match found {
-            Ok(None) => {}
-            Ok(Some(difference)) => self.note(Some(difference.below(&path()))),
-            Err(why) => return Err(Error(format!("{}: {why}", path()).into())),
-        }
-        Ok(())
-    }
-
-    fn value<T: Serialize + DeserializeOwned>(
-        &mut self,
-        bytes: &[u8],
-    ) -> Result<Option<FirstDifference>> {
-        let decoded: T = cbor::decode(bytes, STATE_DEPTH)?;
-        if self.is_known {
-            return Ok(None);
-        }
-        self.buffer.clear();
-        cbor::encode_into(&decoded, &mut self.buffer)?;
-        Ok(compare(bytes, &self.buffer))
-    }
-
-    fn note(&mut self, difference: Option<FirstDifference>) {
-        if difference.is_some() {
-            (self.is_known, self.difference) = (true, difference);
-        }
+        let path = || {
+            let mut encoded = Vec::new();
+            let _ = cbor::encode_into(key, &mut encoded);
+            format!("{}[{:.100}]", cbor::path_to(&self.root, self.offset), cbor::describe(&encoded))
+        };
+        round_trip(key, bytes, STATE_DEPTH, &path)?;
+        round_trip(value, bytes, STATE_DEPTH, &path).map(drop)
     }
 }

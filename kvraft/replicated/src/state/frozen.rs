@@ -1,8 +1,9 @@
 //! A state at one moment: its encoding without the rows of its tables, and clones of these tables.
 
-use super::cbor::{self, Result};
+use super::cbor::{self, Buffered, Result, Types};
 use super::digest::Budget;
 use super::handover::AnyTable;
+use super::lost_fields;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -38,22 +39,51 @@ pub struct Frozen {
     pub root: Vec<u8>,
     /// In the order of their offsets.
     pub places: Vec<Place>,
+    /// Those of the root, unless it was loaded.
+    pub types: Types,
 }
 
 impl Frozen {
     /// Freezes a state. That takes time for all of it that isn't in tables.
     pub fn new(state: &impl Serialize) -> Result<Self> {
         let mut frozen = Self::default();
-        cbor::encode_root(state, &mut frozen.root, &mut frozen.places)?;
+        frozen.types = cbor::encode_root(state, &mut frozen.root, &mut frozen.places)?;
         Ok(frozen)
     }
 
     /// Returns a state whose tables share their rows with the frozen ones.
     pub fn thaw<M: DeserializeOwned>(&mut self) -> Result<M> {
+        self.decode(None)
+    }
+
+    /// Thaws a state that another program may have saved, unless a field would be lost.
+    pub fn load<M: Serialize + DeserializeOwned>(&mut self) -> Result<M> {
+        let mut buffered = Buffered::new();
+        let state: M = self.decode(Some(&mut buffered))?;
+        let root_of = |state: &M| {
+            let mut frozen = Self::new(state)?;
+            // That writes the rows of tables within `flatten` into the root.
+            frozen.thaw::<M>()?;
+            Ok(frozen.root)
+        };
+        if !buffered.is_empty()
+            && let Ok(again) = root_of(&state)
+        {
+            let recode =
+                &mut |root: &[u8]| root_of(&cbor::decode_root(root, &mut self.places, None)?);
+            lost_fields::check(&self.root, &buffered, &again, recode)?;
+        }
+        Ok(state)
+    }
+
+    fn decode<M: DeserializeOwned>(&mut self, mut buffered: Option<&mut Buffered>) -> Result<M> {
         self.inline(|place| place.table.is_none())?;
         let is_passed = |place: &Place| place.visit == Visit::Passed;
         loop {
-            let state = cbor::decode_root(&self.root, &mut self.places);
+            if let Some(buffered) = &mut buffered {
+                buffered.clear();
+            }
+            let state = cbor::decode_root(&self.root, &mut self.places, buffered.as_deref_mut());
             if !self.places.iter().any(is_passed) {
                 return state;
             }
@@ -75,14 +105,13 @@ impl Frozen {
                 place.offset = root.len() - 1;
                 kept.push(place);
             } else if let Some(table) = place.table {
-                let mut rows = table.rows();
-                while rows.encode_next(&mut root, None)? {}
+                self.types.add(table.encode_rows(&mut root)?);
             } else {
                 root.append(&mut place.encoded);
             }
         }
         root.extend_from_slice(&self.root[copied..]);
-        *self = Self { root, places: kept };
+        (self.root, self.places) = (root, kept);
         Ok(())
     }
 

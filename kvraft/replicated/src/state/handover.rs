@@ -4,15 +4,23 @@
 //! thread. The library opens the slot when it meets a newtype struct with the name [`TABLE`]. The
 //! table's method is the next code that runs. With any other format, it finds the slot closed.
 
-use super::cbor::{self, Result};
-use super::check::RoundTrip;
+use super::cbor::{self, Result, Types};
+use super::check::RowCheck;
 use super::digest::Budget;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::cell::Cell;
 
 /// The name with which a table calls serde.
 pub const TABLE: &str = "ReplicatedTable";
+
+/// How many rows a table has ever got. Two counts can be compared if they have the same origin.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Inserts {
+    /// Names the snapshot with whose rows the count began, or is 0 if it began with the table.
+    pub origin: u64,
+    pub count: u64,
+}
 
 /// A [`Table`](crate::Table) of any keys and values.
 pub trait AnyTable: Any + Send {
@@ -20,6 +28,11 @@ pub trait AnyTable: Any + Send {
 
     /// Returns the rows of a clone.
     fn rows(&self) -> Box<dyn AnyRows>;
+
+    /// Appends each key and its value.
+    fn encode_rows(&self, bytes: &mut Vec<u8>) -> Result<Types>;
+
+    fn inserts(&mut self) -> &mut Inserts;
 
     /// Inserts encoded rows.
     fn load_rows(&mut self, bytes: &[u8]) -> Result;
@@ -36,7 +49,7 @@ pub trait AnyTable: Any + Send {
 /// The rows of a table that aren't encoded yet.
 pub trait AnyRows: Send {
     /// Appends the next key and its value. Returns false after the last row.
-    fn encode_next(&mut self, bytes: &mut Vec<u8>, check: Option<&mut RoundTrip>) -> Result<bool>;
+    fn encode_next(&mut self, bytes: &mut Vec<u8>, check: &RowCheck) -> Result<bool>;
 }
 
 #[derive(Default)]
@@ -53,6 +66,19 @@ enum Slot {
 
 thread_local! {
     static SLOT: Cell<Slot> = const { Cell::new(Slot::Closed) };
+    static ORIGIN: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Gives this [origin](Inserts::origin) to the tables that `load` decodes.
+pub fn with_origin<T>(origin: u64, load: impl FnOnce() -> T) -> T {
+    ORIGIN.set(origin);
+    let result = load();
+    ORIGIN.set(0);
+    result
+}
+
+pub fn origin() -> u64 {
+    ORIGIN.get()
 }
 
 /// Returns a clone of the table of which `contents` are the contents, unless serde has copied them.

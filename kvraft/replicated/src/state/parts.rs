@@ -5,7 +5,7 @@
 //! follow in the order of their places. A part can end within a block, so a row may be of any size.
 
 use super::cbor::{self, Error, Result};
-use super::check::RoundTrip;
+use super::check::RowCheck;
 use super::frozen::{Frozen, Place};
 use super::handover::AnyRows;
 use serde::de::DeserializeOwned;
@@ -33,30 +33,28 @@ pub struct Saver {
     /// The blocks that are made, and how many of their bytes are in parts.
     blocks: Vec<u8>,
     taken: usize,
+    check: RowCheck,
 }
 
 impl Saver {
-    /// Also returns what a [`Loader`] needs beside the root.
-    pub fn new(places: Vec<Place>) -> (Self, Vec<TableHeader>) {
+    /// Also returns what a [`Loader`] needs beside the root. It takes the tables out of `frozen`.
+    pub fn new(frozen: &mut Frozen) -> (Self, Vec<TableHeader>) {
+        let check = RowCheck::new(frozen);
         let (mut tables, mut headers) = (VecDeque::new(), Vec::new());
-        for Place { offset, table, .. } in places {
+        for Place { offset, table, .. } in frozen.places.drain(..) {
             let table = table.expect("a frozen state has its tables");
             headers.push(TableHeader { offset, rows: table.len() as u64 });
             tables.push_back((offset, table.rows()));
         }
-        (Self { tables, blocks: Vec::new(), taken: 0 }, headers)
+        (Self { tables, blocks: Vec::new(), taken: 0, check }, headers)
     }
 
     /// Returns the next part, or `None` after the last one.
-    pub fn next_part(
-        &mut self,
-        min_bytes: usize,
-        check: &mut RoundTrip,
-    ) -> Result<Option<Vec<u8>>> {
+    pub fn next_part(&mut self, min_bytes: usize) -> Result<Option<Vec<u8>>> {
         let min_bytes = min_bytes.max(2 * BLOCK_HEADER);
         if self.taken == self.blocks.len() {
             (self.blocks, self.taken) = (Vec::new(), 0);
-            self.make_blocks(min_bytes, check)?;
+            self.make_blocks(min_bytes)?;
         }
         let rest = &self.blocks[self.taken..];
         let part = rest[..rest.len().min(min_bytes.saturating_mul(MAX_EXCESS))].to_vec();
@@ -64,8 +62,8 @@ impl Saver {
         Ok(if part.is_empty() { None } else { Some(part) })
     }
 
-    fn make_blocks(&mut self, min_bytes: usize, check: &mut RoundTrip) -> Result {
-        let Self { tables, blocks, .. } = self;
+    fn make_blocks(&mut self, min_bytes: usize) -> Result {
+        let Self { tables, blocks, check, .. } = self;
         while blocks.len() < min_bytes {
             let Some((offset, rows)) = tables.front_mut() else { break };
             check.begin_table(*offset);
@@ -73,7 +71,7 @@ impl Saver {
             blocks.extend([0; BLOCK_HEADER]);
             let mut count = 0_u64;
             while count == 0 || blocks.len() < min_bytes {
-                if !rows.encode_next(blocks, Some(check))? {
+                if !rows.encode_next(blocks, check)? {
                     tables.pop_front();
                     break;
                 }
@@ -114,11 +112,11 @@ impl Loader {
         let mut places: Vec<_> = headers.iter().map(|it| Place::new(it.offset, None)).collect();
         // A type may refuse empty tables, or panic at them. An error with another cause comes again
         // at the end.
-        let decode = AssertUnwindSafe(|| cbor::decode_root(root, &mut places).ok());
+        let decode = AssertUnwindSafe(|| cbor::decode_root(root, &mut places, None).ok());
         let without_rows = catch_unwind(decode).unwrap_or(None);
         let rows = headers.iter().map(|it| it.rows).enumerate();
         let loader = Self {
-            frozen: Frozen { root: root.to_vec(), places },
+            frozen: Frozen { root: root.to_vec(), places, ..Frozen::default() },
             missing: rows.filter(|(_, rows)| *rows > 0).collect(),
             unread: Vec::new(),
         };

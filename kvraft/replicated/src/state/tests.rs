@@ -1,10 +1,11 @@
 #![expect(clippy::disallowed_types, reason = "users have hash maps")]
 
 use super::cbor;
-use super::check::RoundTrip;
+use super::check;
 use super::difference::{FirstDifference, Order};
 use super::digest::{self, Budget, Shapes};
 use super::frozen::{Frozen, Garbage};
+use super::lost_fields;
 use super::parts::{Loader, Saver, TableHeader};
 use crate::Table;
 use labgob::Bytes;
@@ -48,31 +49,29 @@ struct Saved {
     root: Vec<u8>,
     tables: Vec<TableHeader>,
     parts: Vec<Vec<u8>>,
-    check: RoundTrip,
 }
 
 fn save<M: Serialize + DeserializeOwned>(mut frozen: Frozen) -> cbor::Result<Saved> {
-    let mut check = RoundTrip::default();
-    check.root::<M>(&mut frozen)?;
-    let ((mut saver, tables), mut parts) = (Saver::new(frozen.places), Vec::new());
-    while let Some(part) = saver.next_part(200, &mut check)? {
+    check::thaw::<M>(&mut frozen)?;
+    let ((mut saver, tables), mut parts) = (Saver::new(&mut frozen), Vec::new());
+    while let Some(part) = saver.next_part(200)? {
         parts.push(part);
     }
-    Ok(Saved { root: frozen.root, tables, parts, check })
+    Ok(Saved { root: frozen.root, tables, parts })
 }
 
 fn save_state<M: Serialize + DeserializeOwned>(state: &M) -> cbor::Result<Saved> {
     save::<M>(Frozen::new(state)?)
 }
 
-fn load<M: DeserializeOwned>(saved: &Saved) -> cbor::Result<M> {
+fn load<M: Serialize + DeserializeOwned>(saved: &Saved) -> cbor::Result<M> {
     let (mut loader, _) = Loader::new::<M>(&saved.root, &saved.tables)?;
     for part in &saved.parts {
         assert!(!loader.is_complete());
         loader.load(part)?;
     }
     assert!(loader.is_complete());
-    loader.frozen.thaw()
+    loader.frozen.load()
 }
 
 #[test]
@@ -84,7 +83,6 @@ fn a_frozen_state_is_saved_as_it_was_and_maps_and_tables_load_each_other() {
     state.archive.archived.insert(3, "changed".into());
     let saved = save::<WithTables>(frozen).unwrap();
     assert!(saved.parts.len() > 30 && saved.parts.iter().all(|it| it.len() <= 800));
-    assert_eq!(saved.check.difference, None);
     assert_eq!(load::<WithTables>(&saved).unwrap(), shop());
     assert_eq!(load::<WithMaps>(&saved).unwrap(), shop());
     assert_eq!(load::<WithTables>(&save_state::<WithMaps>(&shop()).unwrap()).unwrap(), shop());
@@ -142,7 +140,7 @@ fn an_error_in_the_root_costs_no_time_for_rows() {
 
 #[test]
 fn a_table_that_the_program_lacks_is_never_dropped() {
-    #[derive(Debug, Deserialize)]
+    #[derive(Debug, Serialize, Deserialize)]
     struct Without {}
 
     let with = |rows: Table<u8, u8>| save_state(&Archive { archived: rows }).unwrap();
@@ -160,7 +158,7 @@ enum Content {
 }
 
 #[test]
-fn a_value_that_comes_back_as_another_or_not_at_all_is_named() {
+fn a_value_that_comes_back_as_another_or_not_at_all_is_refused() {
     #[derive(Default, Serialize, Deserialize)]
     struct Flattened {
         #[serde(flatten)]
@@ -171,16 +169,104 @@ fn a_value_that_comes_back_as_another_or_not_at_all_is_named() {
         let table = Table::from([(3, vec![]), (57, vec![Archive { archived: content }])]);
         save_state(&BTreeMap::from([("files".to_string(), table)]))
     };
-    let found = in_table(Content::Bytes("a".into())).unwrap().check.difference.unwrap();
-    assert_eq!(found.to_string(), r#"`files[57][0].archived` is b"a" before, and "a" afterwards"#);
+    let found = in_table(Content::Bytes("a".into())).err().unwrap().to_string();
+    assert!(found.contains(r#"`files[57][0].archived` is b"a" before, and "a" after"#), "{found}");
     let why = in_table(Content::Wide(u128::MAX)).err().unwrap().to_string();
     assert!(why.starts_with("files[57]: "), "{why}");
 
-    let found = save_state(&[Flattened::default()]).unwrap().check.difference.unwrap();
-    assert_eq!(found.to_string(), "`[0].archived` is nothing before, and null afterwards");
+    let found = save_state(&[Flattened::default()]).err().unwrap().to_string();
+    assert!(found.contains("`[0].archived` is nothing before, and null afterwards"), "{found}");
+    let mut state: Shop<Table<u8, Content>> = Shop::default();
+    state.archive.archived.insert(1, Content::Bytes("a".into()));
+    assert!(save_state(&state).is_err(), "the table is within `flatten`");
     let unordered: (HashSet<u32>, HashMap<u32, u8>) =
         ((0..99).collect(), (0..99).zip(0..).collect());
-    assert_eq!(save_state(&unordered).unwrap().check.difference, None);
+    assert!(save_state(&unordered).is_ok());
+}
+
+#[test]
+fn a_variant_that_comes_back_as_another_with_the_same_bytes_is_refused() {
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Other {
+        archived: u8,
+    }
+
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Alike {
+        First(Archive<u8>),
+        Second(Other),
+        Short(u8),
+        Long(u64),
+        AlsoShort(u8),
+    }
+
+    fn is_kept<T: Serialize + DeserializeOwned>(value: &T) -> bool {
+        check::encode(value, &mut Vec::new(), 9).is_ok()
+    }
+
+    assert!(is_kept(&[Alike::First(Archive { archived: 1 }), Alike::Short(1), Alike::Long(999)]));
+    assert!(is_kept(&std::borrow::Cow::Borrowed("text")));
+    assert!(!is_kept(&[Alike::Second(Other { archived: 1 })]));
+    assert!(!is_kept(&Alike::AlsoShort(1)));
+    assert!(save_state(&[Alike::Long(1)]).is_err());
+    assert!(save_state(&Table::from([(0, [Alike::Long(1)])])).is_err());
+}
+
+#[test]
+fn an_unknown_field_is_refused_where_serde_would_drop_it() {
+    #[derive(Clone, Debug, Serialize, Deserialize)]
+    struct Named {
+        #[serde(alias = "title")]
+        name: String,
+    }
+
+    #[derive(Clone, Debug, Serialize, Deserialize)]
+    struct Flat {
+        #[serde(flatten)]
+        named: Named,
+    }
+
+    #[derive(Clone, Debug, Serialize, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Tagged {
+        A(Named),
+    }
+
+    #[derive(Clone, Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        A(Named),
+    }
+
+    fn check<T: Clone + Serialize + DeserializeOwned + Send + Sync + 'static>(
+        of: &serde_json::Value,
+    ) {
+        let errors = |name: &str, note| {
+            let mut value = of.clone();
+            (value[name], value["note"]) = (json!("a"), note);
+            let (mut bytes, table) = (Vec::new(), Table::from([(1, value.clone())]));
+            cbor::encode_into(&value, &mut bytes).unwrap();
+            [
+                lost_fields::decode::<T>(&bytes, 9).err(),
+                load::<Table<i32, T>>(&save_state(&table).unwrap()).err(),
+                load::<(T, Table<i32, i32>)>(&save_state(&(value, Table::from([(1, 2)]))).unwrap())
+                    .err(),
+            ]
+        };
+        for name in ["name", "title"] {
+            assert!(errors(name, json!(0)).iter().all(Option::is_none));
+            for note in [json!(1), json!("x"), json!([0.5]), json!(true)] {
+                for error in errors(name, note) {
+                    assert!(error.unwrap().to_string().contains("unknown field `note`"));
+                }
+            }
+        }
+    }
+
+    check::<Flat>(&json!({}));
+    check::<Tagged>(&json!({ "kind": "A" }));
+    check::<Untagged>(&json!({}));
 }
 
 #[test]

@@ -3,10 +3,11 @@
 use super::Table;
 use super::tree::{Entries, Node};
 use super::walk::{Owning, Walk};
-use crate::state::cbor::{self, Result, STATE_DEPTH};
-use crate::state::check::RoundTrip;
+use crate::state::cbor::{self, Result, STATE_DEPTH, Types};
+use crate::state::check::RowCheck;
 use crate::state::digest::{self, Budget};
-use crate::state::handover::{self, AnyRows, AnyTable, TABLE};
+use crate::state::handover::{self, AnyRows, AnyTable, Inserts, TABLE};
+use crate::state::lost_fields;
 use serde::de::{DeserializeOwned, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
@@ -75,6 +76,7 @@ impl<'de, K: Stored + Ord, V: Stored> Visitor<'de> for TableVisitor<K, V> {
         mut map: A,
     ) -> std::result::Result<Table<K, V>, A::Error> {
         let mut table = Table::new();
+        table.inserts.origin = handover::origin();
         while let Some((key, value)) = map.next_entry()? {
             table.insert(key, value);
         }
@@ -91,10 +93,23 @@ impl<K: Stored + Ord, V: Stored> AnyTable for Table<K, V> {
         Box::new(Walk::owning(self.clone().root))
     }
 
+    fn encode_rows(&self, bytes: &mut Vec<u8>) -> Result<Types> {
+        let mut types = Types::default();
+        for (key, value) in self {
+            types.add(cbor::encode_into(key, bytes)?);
+            types.add(cbor::encode_into(value, bytes)?);
+        }
+        Ok(types)
+    }
+
+    fn inserts(&mut self) -> &mut Inserts {
+        &mut self.inserts
+    }
+
     fn load_rows(&mut self, mut bytes: &[u8]) -> Result {
         while !bytes.is_empty() {
-            let key = cbor::decode_next(&mut bytes, STATE_DEPTH)?;
-            self.insert(key, cbor::decode_next(&mut bytes, STATE_DEPTH)?);
+            let key = lost_fields::decode_next(&mut bytes, STATE_DEPTH)?;
+            self.insert(key, lost_fields::decode_next(&mut bytes, STATE_DEPTH)?);
         }
         Ok(())
     }
@@ -136,15 +151,9 @@ fn sum_of_rows<K: Stored, V: Stored>(
 }
 
 impl<K: Stored, V: Stored> AnyRows for Owning<K, V> {
-    fn encode_next(&mut self, bytes: &mut Vec<u8>, check: Option<&mut RoundTrip>) -> Result<bool> {
+    fn encode_next(&mut self, bytes: &mut Vec<u8>, check: &RowCheck) -> Result<bool> {
         let Some((key, value)) = self.next() else { return Ok(false) };
-        let start = bytes.len();
-        cbor::encode_into(&key, bytes)?;
-        let middle = bytes.len();
-        cbor::encode_into(&*value, bytes)?;
-        if let Some(check) = check {
-            check.row::<K, V>(&bytes[start..middle], &bytes[middle..])?;
-        }
+        check.encode(&key, &*value, bytes)?;
         Ok(true)
     }
 }

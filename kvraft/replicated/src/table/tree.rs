@@ -64,6 +64,28 @@ impl<K, V> Node<K, V> {
         }
     }
 
+    /// Returns the number of rows with a higher key. It visits their leaves, but not the rows.
+    pub fn count_after(&self, key: &K) -> usize
+    where
+        K: Ord,
+    {
+        match &self.entries {
+            Entries::Rows(rows) => rows.len() - rows.partition_point(|(it, _)| it <= key),
+            Entries::Children(children) => {
+                let index = find_child(children, key);
+                let later: usize = children[index + 1..].iter().map(|(_, it)| it.count()).sum();
+                children[index].1.count_after(key) + later
+            }
+        }
+    }
+
+    fn count(&self) -> usize {
+        match &self.entries {
+            Entries::Rows(rows) => rows.len(),
+            Entries::Children(children) => children.iter().map(|(_, it)| it.count()).sum(),
+        }
+    }
+
     /// Frees about `budget` rows that no clone shares, and deducts them. Returns whether the rest
     /// can be dropped at no cost. The tree is of no use afterwards.
     pub fn release(self: &mut Arc<Self>, budget: &mut usize) -> bool {

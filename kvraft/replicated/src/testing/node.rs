@@ -7,7 +7,8 @@ use super::version::{Change, ChangeOf, Version};
 use crate::replica::ops::{Op, Reply};
 use crate::replica::port::Port;
 use crate::replica::reads::ReadKind;
-use crate::replica::requests::{Request, Requests, Settings, State};
+use crate::replica::request::{Request, State};
+use crate::replica::requests::{Requests, Settings};
 use crate::replica::service::MachineService;
 use crate::{Builder, Error, Pending, RequestId, Status};
 use kvraft_host::calls::TIMEOUT;
@@ -41,6 +42,9 @@ pub type AnyCall = Box<dyn FnMut() -> Poll<Result<Box<dyn Value>, Error>>>;
 
 pub trait AnyServer: Process<Message = Message> {
     fn call(&mut self, cx: &mut Cx<'_>, op: Op, id: RequestId) -> AnyCall;
+
+    /// Makes a call without a request id, and drops it before it begins.
+    fn call_and_drop(&mut self, cx: &mut Cx<'_>, op: Op);
 
     /// Begins calls without request ids.
     fn call_all(&mut self, cx: &mut Cx<'_>, ops: Vec<Op>) -> Vec<AnyCall>;
@@ -105,7 +109,7 @@ impl<M: Testable> SimulatedServer<M> {
         server.embed();
         let settings = Settings {
             timeout,
-            stops_in_minority: false,
+            stops_in_minority: true,
             time_of_day: 0,
             stopwatch: Stopwatch::Simulated(apply_time),
         };
@@ -171,6 +175,11 @@ fn any_call<T: Value + 'static>(mut pending: Pending<T>) -> AnyCall {
 impl<M: Testable> AnyServer for SimulatedServer<M> {
     fn call(&mut self, cx: &mut Cx<'_>, op: Op, id: RequestId) -> AnyCall {
         any_call(self.begin(cx, Request::call(op, Some(id), Permit::default())))
+    }
+
+    fn call_and_drop(&mut self, cx: &mut Cx<'_>, op: Op) {
+        let (request, _) = Request::call(op, None, Permit::default());
+        self.requests.get_mut().add([request], cx.now);
     }
 
     fn call_all(&mut self, cx: &mut Cx<'_>, ops: Vec<Op>) -> Vec<AnyCall> {

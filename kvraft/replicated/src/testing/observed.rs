@@ -3,6 +3,7 @@
 use super::Testable;
 use super::value::short;
 use crate::replica::ops::encode;
+use crate::state::cbor::OP_DEPTH;
 use crate::{At, Machine};
 use kvraft_rsm::internal::panic_text;
 use labgob::Bytes;
@@ -71,7 +72,7 @@ impl<M: Testable> Machine for Observed<M> {
                 let text = format!("{}\nin `apply` with {op_text}", panic_text(&*panic));
                 resume_unwind(Box::new(text))
             });
-        let op = encode(op).unwrap_or_default();
+        let op = encode(op, OP_DEPTH).unwrap_or_default();
         let call = NotedCall { number: *number, op, op_text, reply: reply.clone() };
         self.note(at, Cause::Operation, Some(before), Some(call));
         reply

@@ -29,7 +29,11 @@ const OPS_AFTER_FAULTS: u64 = 30;
 /// For how long all servers must have the same leader before the last burst.
 const CALM: Duration = Duration::from_secs(1);
 
+/// Clocks begin at different times below this one.
+const MAX_CLOCK: Duration = Duration::from_secs(1_000);
+
 /// What all runs of a simulation have in common.
+#[derive(Clone)]
 pub struct Test {
     /// From the first to the last.
     pub versions: Vec<Rc<dyn AnyVersion>>,
@@ -46,6 +50,11 @@ pub struct Failure {
 }
 
 impl Test {
+    /// Returns the test for a seed. Every third one replaces a server.
+    pub fn for_seed(&self, seed: u64) -> Self {
+        Self { replaces_servers: self.replaces_servers || seed % 3 == 2, ..self.clone() }
+    }
+
     fn computers(&self) -> u16 {
         SERVERS + u16::from(self.replaces_servers)
     }
@@ -74,6 +83,7 @@ impl Test {
         let mut world = World::new(seed, Network::reliable());
         world.explain_panics(false);
         world.allow_steps_during_sync();
+        world.restart_clocks_at_boot(MAX_CLOCK);
         world.set_trace(trace);
         world.count_notes();
         let mut history = History::default();
@@ -121,6 +131,8 @@ struct Client {
     last: Option<Box<dyn Value>>,
     /// The call that it repeats until it has the reply.
     call: Option<(u64, RequestId, Op)>,
+    /// The id of its last call that has had its reply.
+    used_id: Option<RequestId>,
     /// The highest index that any client had seen when this call or read began.
     seen_before: u64,
     stage: Stage,
@@ -131,6 +143,7 @@ enum Stage {
     Reads(Pending<u64>),
     GetsId(Pending<RequestId>),
     Calls(AnyCall),
+    ReusesId(AnyCall),
 }
 
 struct Run<'a> {
@@ -139,6 +152,8 @@ struct Run<'a> {
     bursts: Bursts,
     may_begin: bool,
     history: &'a mut History,
+    /// No operation may run at a lower level than that of the first version.
+    first_level: u16,
     calls: u64,
     /// The highest index that a client has seen.
     seen: u64,
@@ -166,6 +181,7 @@ impl<'a> Run<'a> {
                     rng: Rng::stream(world.seed(), [3, clients.len() as u64, 0]),
                     last: None,
                     call: None,
+                    used_id: None,
                     seen_before: 0,
                     stage: Stage::Rests { until: SimTime::ZERO },
                 });
@@ -177,6 +193,7 @@ impl<'a> Run<'a> {
             bursts: Bursts::new(sources, world.seed()),
             may_begin: false,
             history,
+            first_level: test.versions[0].level(),
             calls: 0,
             seen: 0,
             compared: vec![0; test.computers().into()],
@@ -297,6 +314,9 @@ impl<'a> Run<'a> {
     fn check_server(&mut self, world: &mut World<Node>, id: NodeId) -> Result<(), String> {
         let Some(server) = server_of(world, id) else { return Ok(()) };
         for change in server.take_changes() {
+            if change.call().is_some() && change.at().level < self.first_level {
+                return Err(format!("an operation gets the rules of an earlier level\n{change}"));
+            }
             self.history.add(change)?;
         }
         if !world.is_paused(id) {
@@ -346,10 +366,18 @@ impl<'a> Run<'a> {
                 }
                 Poll::Ready(Err(_)) => {}
             },
+            Stage::ReusesId(poll_call) => match poll_call() {
+                Poll::Pending => return Ok(()),
+                Poll::Ready(Ok(_)) => {
+                    return Err("another operation gets the reply to a request id".into());
+                }
+                Poll::Ready(Err(_)) => {}
+            },
             Stage::Calls(poll_call) => match poll_call() {
                 Poll::Pending => return Ok(()),
                 Poll::Ready(Ok(reply)) => {
-                    let (call, ..) = client.call.take().expect("a call is under way");
+                    let (call, id, _) = client.call.take().expect("a call is under way");
+                    client.used_id = Some(id);
                     let index = self.history.check_reply(call, &*reply, client.seen_before)?;
                     self.seen = self.seen.max(index);
                     self.totals.operations += 1;
@@ -379,7 +407,15 @@ impl<'a> Run<'a> {
         }
         poke(world, id, |server, cx| {
             client.stage = if let Some((_, id, op)) = &client.call {
-                Stage::Calls(server.call(cx, op.clone(), *id))
+                match (client.rng.below(32), client.used_id) {
+                    (0, Some(used)) => Stage::ReusesId(server.call(cx, op.clone(), used)),
+                    (1, _) => {
+                        // If this copy began, the operation would be done twice.
+                        server.call_and_drop(cx, op.clone());
+                        Stage::Calls(server.call(cx, op.clone(), *id))
+                    }
+                    _ => Stage::Calls(server.call(cx, op.clone(), *id)),
+                }
             } else if client.rng.chance(1, 4) {
                 let kind = match client.rng.below(8) {
                     0 | 1 => ReadKind::Condition,

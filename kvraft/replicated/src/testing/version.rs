@@ -9,7 +9,7 @@ use super::observed::{Cause, Noted, NotedCall, Observed};
 use super::value::{Value, describe_difference, short};
 use crate::At;
 use crate::replica::ops::{Op, decode_op};
-use crate::replica::service::{MachineService, reload};
+use crate::replica::service::MachineService;
 use crate::state::cbor::{self, STATE_DEPTH};
 use crate::state::difference::{FirstDifference, Order};
 use crate::state::frozen::Frozen;
@@ -61,6 +61,8 @@ impl<M: crate::Machine> Clone for Version<M> {
 pub type AnyClient = Box<dyn FnMut(u64, Option<&dyn Value>, &mut Rng) -> Result<Op, String>>;
 
 pub trait AnyVersion {
+    fn level(&self) -> u16;
+
     /// Returns the initial state of a server, after checking it.
     fn initial_state(&self, id: usize) -> Result<Box<dyn Value>, String>;
 
@@ -84,6 +86,10 @@ impl<M: Testable> Version<M> {
 }
 
 impl<M: Testable> AnyVersion for Version<M> {
+    fn level(&self) -> u16 {
+        M::LEVEL
+    }
+
     fn initial_state(&self, id: usize) -> Result<Box<dyn Value>, String> {
         let state = (self.initial)(id);
         self.check_invariants(&state)?;
@@ -219,7 +225,10 @@ impl<M: Testable> Change for ChangeOf<M> {
             let rows: usize =
                 frozen.places.iter().flat_map(|it| &it.table).map(|it| it.len()).sum();
             let is_turn_of_rows = rows > 0 && count.is_multiple_of(1 + rows / ROWS_PER_CHANGE);
-            if is_turn_of_rows { reload(state) } else { frozen.thaw() }
+            if is_turn_of_rows {
+                frozen.inline(|_| true)?;
+            }
+            frozen.thaw()
         });
         let loaded: M =
             loaded.map_err(|why| format!("a state can't be saved and loaded\n{why}"))?;

@@ -81,10 +81,7 @@ fn mistakes_are_named() {
         ),
         (with(Op::Unsaved), "saved and loaded\nthe first difference is in `unsaved`"),
         (with(Op::BytesInState), "saved and loaded\nthe first difference is in `files[7]`"),
-        (
-            with(Op::WithContent(Content::Bytes("a".into()))),
-            "an operation differs after it was encoded",
-        ),
+        (with(Op::WithContent(Content::Bytes("a".into()))), "serde changes a value"),
         (with(Op::OneWayState(true)), "a state can't be saved and loaded\nunknown variant"),
         (with(Op::Panic), "on purpose\nin `apply` with Panic"),
     ] {

@@ -1,6 +1,7 @@
 //! A `Client` with real servers.
 
 use crate::cluster::{Cluster, LONG, get};
+use crate::flags::Content;
 use replicated::client::{self, ErrorKind};
 use replicated::{Admin, At, Builder, Clerk, Client, Machine, Queryable, Replica};
 use serde::{Deserialize, Serialize};
@@ -84,8 +85,8 @@ fn a_call_is_resumed_after_an_outage_and_a_cancelled_one_is_not_sent() {
     let mut cancelled = client.call("x".repeat(1_000));
     cancelled.cancel();
     refused(cancelled.wait_mut(), ErrorKind::Cancelled, "cancelled");
-    drop(client.call("x".repeat(10_000)).cancel_on_drop());
-    drop(client.call("x".repeat(10)));
+    drop(client.call("x".repeat(10_000)));
+    client.call("x".repeat(10)).detach();
     let mut revived = client.call("x".repeat(100));
     revived.cancel();
     revived.resume();
@@ -240,4 +241,39 @@ fn unread_answers_have_a_limit() {
     socket.write_all(&[&b"CALLS\n"[..], &b"QUERY 1 \xf6\n".repeat(40)].concat()).unwrap();
     assert_eq!(BufReader::new(socket).lines().nth(1).unwrap().unwrap(), "*2");
     assert!((1..20).contains(&QUERIES.load(Relaxed)));
+}
+
+/// Replies with the bytes of a text, which serde turns into a text again.
+#[derive(Serialize, Deserialize)]
+struct ToBytes;
+
+impl Machine for ToBytes {
+    type Op = Content;
+    type Reply = Content;
+
+    fn apply(&mut self, _: &Content, _: At) -> Content {
+        self.query(&())
+    }
+}
+
+impl Queryable for ToBytes {
+    type Query = ();
+    type Answer = Content;
+
+    fn query(&self, (): &()) -> Content {
+        Content::Bytes("a".into())
+    }
+}
+
+#[test]
+fn a_client_neither_sends_nor_gets_a_value_that_serde_changes() {
+    let cluster = Cluster::new(1);
+    let server = cluster.builder(1).serve_calls().serve_queries().start(ToBytes).unwrap();
+    let client = Client::<ToBytes>::builder(&cluster.peers).timeout(LONG).connect().unwrap();
+    refused(client.call(Content::Bytes("a".into())).wait(), ErrorKind::Invalid, "serde changes");
+    refused(client.query(()).wait(), ErrorKind::BadReply, "serde changes");
+    let error = client.call(Content::Text("a".into())).wait().unwrap_err();
+    assert!(error.kind() == ErrorKind::BadReply && error.may_be_done(), "{error}");
+    let result = server.call(Content::Text("a".into())).wait();
+    assert!(matches!(result, Err(replicated::Error::BadReply(_))), "{result:?}");
 }

@@ -58,5 +58,5 @@ fn the_upgrade_is_safe() {
             after.sum >= before.sum + amount
         })
         .check_upgrade("the conversion keeps the sum", |before, after| after.sum == before.sum);
-    old.upgrade_to(new).replace_servers().run(0..3);
+    old.upgrade_to(new).run(0..3);
 }

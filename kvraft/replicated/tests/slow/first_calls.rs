@@ -6,15 +6,27 @@ use replicated::Error;
 use std::time::Duration;
 
 #[test]
-fn calls_after_upgrade_have_the_rules_of_the_program() {
+fn the_first_calls_and_reads_have_the_rules_of_the_program() {
     let cluster = Cluster::new(3);
     let started = [1, 2, 3].map(|id| {
         let server = cluster.builder(id).start(Till::<Second>::default()).unwrap();
-        drop(server.upgrade());
-        (server.call(Op::Pay(5)), server)
+        (server.read(|it| it.new.upgrades), server.call(Op::Pay(5)), server)
     });
-    let finished = started.map(|(call, server)| (get(call).sum, server));
-    assert_eq!(finished.iter().map(|(sum, _)| *sum).max(), Some(18), "each call pays a fee of 1");
+    let finished = started.map(|(read, call, server)| (get(read), get(call).sum, server));
+    assert!(finished.iter().all(|(upgrades, ..)| *upgrades == 1));
+    assert_eq!(finished.iter().map(|it| it.1).max(), Some(18), "each call pays a fee of 1");
+}
+
+#[test]
+fn a_used_cluster_keeps_its_level_until_a_dropped_upgrade_raises_it() {
+    let cluster = Cluster::new(1);
+    let old = cluster.builder(1).start(Till::<First>::default()).unwrap();
+    get(old.call(Op::Pay(5)));
+    drop(old);
+    let new = cluster.builder(1).start(Till::<Second>::default()).unwrap();
+    assert_eq!((get(new.call(Op::Pay(5))).sum, new.status().level), (10, 0));
+    drop(new.upgrade());
+    get(new.wait_for_status(|it| (it.level == 1).then_some(())));
 }
 
 #[test]

@@ -9,14 +9,13 @@ const QUEUE: [&str; 2] = [
     include_str!("../../examples/queue/src/lib.rs"),
     include_str!("../../examples/queue/src/main.rs"),
 ];
-const OTHERS: [&str; 7] = [
+const OTHERS: [&str; 6] = [
     include_str!("../../examples/counter.rs"),
     include_str!("../../examples/queue/tests/simulated.rs"),
     include_str!("../../examples/ledger/ledger.rs"),
     include_str!("../../examples/ledger/main.rs"),
     include_str!("fees.rs"),
     include_str!("../all/local.rs"),
-    include_str!("dropped_field.rs"),
 ];
 
 #[test]

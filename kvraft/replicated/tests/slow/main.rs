@@ -33,6 +33,7 @@ mod runs;
 #[cfg(target_os = "linux")]
 mod shortages;
 mod simulated_upgrades;
+mod skipped_rows;
 mod stops;
 mod tables;
 mod till;

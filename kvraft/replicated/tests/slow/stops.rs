@@ -22,7 +22,7 @@ fn a_status_closure_stops_its_server_after_a_change() {
         get(server.call(Op::Count));
         let (own, applied) = (server.clone(), server.status().applied);
         let stop = server.wait_for_status(move |it| (it.applied > applied).then(|| own.stop()));
-        drop(server.call(Op::Count));
+        server.call(Op::Count).detach();
         assert_eq!(get(stop), Ok(()));
         assert_eq!(get(server.wait_for_status(|it| it.ended.clone())), Ok(()));
     });

@@ -145,7 +145,7 @@ fn a_restored_backup_has_the_rows_the_cursor_and_a_higher_fencing_token() {
 }
 
 #[test]
-fn a_feed_warns_of_keys_that_do_not_grow_and_refuses_the_cursor_of_another_table() {
+fn a_feed_fails_for_keys_that_do_not_grow_and_refuses_the_cursor_of_another_table() {
     logs::collect();
     let cluster = Cluster::new(1);
     let server = start(&cluster, 1);
@@ -153,11 +153,13 @@ fn a_feed_warns_of_keys_that_do_not_grow_and_refuses_the_cursor_of_another_table
     let feed = server.feed("accounts", |it| &it.accounts);
     open(50);
     get(get(feed.next()).done());
-    let mut next = feed.next();
+    let next = feed.next();
     get(feed.cursor());
     open(40);
-    logs::line_with("replicated::feeds: the feed \"accounts\" has missed rows, at least 1");
-    assert!(next.wait_timeout(Duration::ZERO).is_none());
+    assert_eq!(next.wait().unwrap_err(), Error::SkippedRows(1));
+    logs::line_with("replicated::feeds: \"accounts\": the feed has skipped rows, at least 1");
+    get(get(feed.next_despite_skips()).done());
+    let next = feed.next();
 
     let by_name: &'static replicated::Table<String, ()> = Box::leak(Box::default());
     let why = server.feed("accounts", move |_| by_name).next().wait().unwrap_err();

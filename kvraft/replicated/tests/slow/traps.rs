@@ -19,6 +19,7 @@ fn what_cannot_be_sent_is_refused() {
         (Op::OneWay(OneWay::Value), "unknown variant `Value`", false),
         (Op::Set("x".repeat(5 << 20), Value::Null), "the limit is 4194304", false),
         (Op::Set("x".into(), deep), "nested too deeply", false),
+        (Op::WithContent(Content::Bytes("a".into())), r#"is b"a" before, and "a" after"#, false),
         (Op::LongReply, "its reply can't be sent", true),
     ] {
         let error = server.call(op).wait().unwrap_err();
@@ -166,17 +167,29 @@ fn a_request_id_belongs_to_one_operation_also_after_a_restart() {
 }
 
 #[test]
-fn a_value_that_comes_back_as_another_is_logged_and_saved() {
-    logs::collect();
+fn a_state_that_comes_back_as_another_is_not_saved_or_copied() {
     let cluster = Cluster::new(1);
     let server = cluster.start(1);
     get(server.call(Op::BytesInState));
-    wait_for_snapshot(&server);
-    let line = logs::line_with(r#"`files[7]` is b"a" before, and "a" afterwards"#);
-    assert!(line.starts_with("replicated::snapshots"), "{line}");
-    assert_eq!(server.status().snapshot_error, None);
-    get(server.call(Op::WithContent(Content::Bytes("a".into()))));
-    logs::line_with("an operation comes back from the log as another one");
+    let why = get(server.wait_for_status(|it| it.snapshot_error.clone()));
+    assert!(why.contains(r#"`files[7]` is b"a" before, and "a" afterwards"#), "{why}");
+    assert!(matches!(server.view().wait(), Err(Error::BadState(_))));
+    assert!(matches!(server.backup(cluster.path(9)).wait(), Err(Error::BadState(_))));
+    let state = get(server.read(Flags::clone));
+    drop(server);
+    let as_initial = cluster.builder(1).start(state.clone()).unwrap_err();
+    assert!(as_initial.to_string().contains("`files[7]`"), "{as_initial}");
+    assert_eq!(get(cluster.start(1).read(Flags::clone)), state);
+}
+
+#[test]
+fn a_dropped_call_never_begins_and_a_detached_one_does() {
+    let cluster = Cluster::new(2);
+    let server = cluster.start(1);
+    drop(server.call(Op::Set("dropped".into(), Value::Null)));
+    server.call(Op::Count).detach();
+    let _other = cluster.start(2);
+    assert_eq!(get(server.wait_until(|it| (it.count == 1).then_some(it.values.len()))), 0);
 }
 
 #[test]

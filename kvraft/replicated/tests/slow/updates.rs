@@ -83,13 +83,14 @@ fn an_operation_without_its_level_is_never_skipped() {
 #[test]
 fn a_snapshot_that_the_program_cannot_read_fails_the_start() {
     let cluster = Cluster::new(1);
+    get(cluster.start(1).call(Op::Count));
     let server = start_later(&cluster, 1);
     get(server.call(LaterOp::Count));
     wait_for_snapshot(&server);
     drop(server);
     let why = cluster.builder(1).start(Flags::default()).unwrap_err();
     assert!(why.to_string().contains("missing field `values`"), "{why}");
-    assert_eq!(get(start_later(&cluster, 1).read_local(|it| it.count)), 1);
+    assert_eq!(get(start_later(&cluster, 1).read_local(|it| it.count)), 2);
 }
 
 #[test]

@@ -197,6 +197,11 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         self.server.host = Host::Program;
     }
 
+    /// Lets the server send, answer and apply nothing more.
+    pub fn halt(&mut self, reason: String) {
+        self.server.stop(reason);
+    }
+
     /// Returns whether the operation of a session has never left this server.
     pub fn is_unsent(&self, session: usize) -> bool {
         self.sessions[session].pending.as_ref().is_some_and(|pending| pending.requests() == 0)

@@ -71,7 +71,7 @@ fn a_server_that_has_stopped_does_nothing() {
     assert!(why.contains("another server is using"), "{why}");
     assert_eq!(server.call(Op::Take), Ok(1));
     let answers: Vec<_> = (0..100).map(|_| server.begin(Op::Take)).collect();
-    drop(server.begin(Op::Take));
+    server.begin(Op::Take).detach();
     server.stop().unwrap();
     let is_done = deadline::run(|| answers.into_iter().all(|it| it.wait().is_ok()));
     assert!(is_done, "what has begun is done");

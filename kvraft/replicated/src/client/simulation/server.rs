@@ -2,7 +2,8 @@
 
 use crate::replica::port::Port;
 use crate::replica::remote_calls::{Intake, RemoteCalls, Woken};
-use crate::replica::requests::{Request, Requests, Settings};
+use crate::replica::request::Request;
+use crate::replica::requests::{Requests, Settings};
 use crate::replica::service::MachineService;
 use crate::{At, Builder, Machine, Queryable};
 use kvraft_host::dispatch::Dispatch;
@@ -99,7 +100,7 @@ impl Node {
         let timeout = Duration::from_secs(1);
         let settings = Settings {
             timeout,
-            stops_in_minority: false,
+            stops_in_minority: true,
             time_of_day: 0,
             stopwatch: kvraft_host::Stopwatch::Simulated(Duration::ZERO),
         };

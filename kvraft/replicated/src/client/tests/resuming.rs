@@ -54,7 +54,7 @@ fn each_call_has_its_own_timeout() {
 }
 
 #[test]
-fn only_a_dropped_write_goes_on() {
+fn a_dropped_call_is_not_sent_again() {
     let mut test = without_majority();
     let cancelled = test.begin("INCR cancelled");
     for command in ["GET a", "INCR dropped", "SCRIPT LOAD x"] {
@@ -70,9 +70,7 @@ fn only_a_dropped_write_goes_on() {
     test.server(0).calls.clear();
     test.server(0).reply = ":7".into();
     test.run_for(2);
-    let mut calls = test.calls_at(0);
-    calls.sort();
-    assert_eq!(calls, ["ONCE 0-S 1 INCR dropped", "SCRIPT LOAD x"]);
+    assert!(test.calls_at(0).is_empty() && test.caller.is_idle());
 }
 
 #[test]

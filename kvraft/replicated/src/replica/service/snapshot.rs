@@ -9,9 +9,10 @@ use super::{MachineService, Position};
 use crate::replica::cursors::Cursors;
 use crate::replica::machine::Machine;
 use crate::state::cbor::{self, STATE_DEPTH};
-use crate::state::check::RoundTrip;
 use crate::state::frozen::Frozen;
+use crate::state::handover::{self, Inserts};
 use crate::state::parts::{Loader, Saver, TableHeader};
+use crate::state::{check, lost_fields};
 use kvraft_rsm::ClusterClock;
 use kvraft_rsm::internal::panic_text;
 use serde::{Deserialize, Serialize};
@@ -75,12 +76,20 @@ impl Header {
     }
 }
 
+impl Position {
+    /// Returns the [origin](Inserts::origin) for a snapshot at this position.
+    fn origin(&self) -> u64 {
+        self.index.saturating_add(1)
+    }
+}
+
 /// The snapshots that a service is saving or loading.
 #[derive(Default)]
 pub struct Snapshots {
     saver: Option<Saver>,
     loader: Option<Loader>,
-    check: RoundTrip,
+    /// Those of the tables that are loaded, if the snapshot has them.
+    inserts: Vec<Inserts>,
     /// Why the present snapshot is of no use.
     error: Option<String>,
     logged_error: Option<String>,
@@ -101,7 +110,7 @@ impl Snapshots {
 
     pub fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
         let mut saver = self.saver.take()?;
-        let part = self.attempt(|it| saver.next_part(min_bytes, &mut it.check));
+        let part = self.attempt(|_| saver.next_part(min_bytes));
         match part {
             Some(Some(_)) => self.saver = Some(saver),
             Some(None) => self.logged_error = None,
@@ -111,19 +120,12 @@ impl Snapshots {
         part.flatten()
     }
 
-    /// Runs a piece of a save, and logs what its checks find. Returns `None` if it has failed.
+    /// Runs a piece of a save, and logs its error. Returns `None` if it has failed.
     fn attempt<T>(&mut self, work: impl FnOnce(&mut Self) -> cbor::Result<T>) -> Option<T> {
         let result = match catch_unwind(AssertUnwindSafe(|| work(self))) {
             Ok(result) => result.map_err(|why| why.to_string()),
             Err(panic) => Err(panic_text(&*panic).into()),
         };
-        if let Some(difference) = self.check.difference.take() {
-            log::error!(target: LOG,
-                "a value of the state comes back from a snapshot as another value: {difference}. So \
-                 a server that restarts may differ from the others. The usual causes are \
-                 `#[serde(untagged)]` and a flattened `Option`. The snapshot is saved nevertheless"
-            );
-        }
         let why = match result {
             Ok(value) => return Some(value),
             Err(why) => why,
@@ -148,15 +150,8 @@ pub struct FrozenService {
 
 impl FrozenService {
     pub fn thaw<M: Machine>(mut self) -> cbor::Result<MachineService<M>> {
-        Ok(MachineService::at(self.machine.thaw()?, self.position))
+        Ok(MachineService::at(check::thaw(&mut self.machine)?, self.position))
     }
-}
-
-/// Returns what a snapshot keeps of a machine.
-pub fn reload<M: Machine>(machine: &M) -> cbor::Result<M> {
-    let mut bytes = Vec::new();
-    cbor::encode_into(machine, &mut bytes)?;
-    cbor::decode(&bytes, STATE_DEPTH)
 }
 
 pub fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
@@ -181,13 +176,13 @@ impl<M: Machine> MachineService<M> {
     pub(super) fn save_whole(&self) -> Vec<u8> {
         let mut state = Header { position: self.position.clone(), tables: Vec::new() }.encode();
         match cbor::encode_into(&self.machine, &mut state) {
-            Ok(()) => state,
+            Ok(_) => state,
             Err(why) => labgob::encode(&Start::Refusal(why.to_string())),
         }
     }
 
     pub(super) fn save_first_part(&mut self) -> Vec<u8> {
-        let (machine, position) = (&self.machine, self.position.clone());
+        let (machine, mut position) = (&self.machine, self.position.clone());
         (self.snapshots.saver, self.snapshots.error) = (None, None);
         let part = self.snapshots.attempt(|snapshots| {
             let mut frozen = Frozen::new(machine)?;
@@ -195,9 +190,14 @@ impl<M: Machine> MachineService<M> {
             if position.cursors.is_none() {
                 frozen.inline(|_| true)?;
             }
-            snapshots.check.root::<M>(&mut frozen)?;
-            let Frozen { mut root, places } = frozen;
-            let (saver, tables) = Saver::new(places);
+            check::thaw::<M>(&mut frozen)?;
+            if let Some(cursors) = &mut position.cursors {
+                let tables = frozen.places.iter_mut().filter_map(|place| place.table.as_mut());
+                let inserts: Vec<_> = tables.map(|table| *table.inserts()).collect();
+                cursors.add_inserts(position.index, &inserts);
+            }
+            let (saver, tables) = Saver::new(&mut frozen);
+            let mut root = frozen.root;
             (snapshots.saver, snapshots.root_bytes) = (Some(saver), root.len());
             root.splice(..0, Header { position, tables }.encode());
             Ok(root)
@@ -206,13 +206,16 @@ impl<M: Machine> MachineService<M> {
     }
 
     pub(super) fn load_first_part(&mut self, part: &[u8]) -> Result<(), labgob::Error> {
-        let (Header { position, tables }, root) = Header::decode(part, self.position.level)?;
+        let (Header { mut position, tables }, root) = Header::decode(part, self.position.level)?;
         self.snapshots.saver = None;
         if let Some(interrupted) = self.snapshots.loader.take() {
             self.garbage.add(interrupted.frozen);
         }
+        let inserts = position.cursors.as_mut().and_then(|it| it.take_inserts(position.index));
+        self.snapshots.inserts = inserts.filter(|it| it.len() == tables.len()).unwrap_or_default();
         if tables.is_empty() {
-            let machine = cbor::decode(root, STATE_DEPTH).map_err(invalid)?;
+            let decode = || lost_fields::decode(root, STATE_DEPTH);
+            let machine = handover::with_origin(position.origin(), decode).map_err(invalid)?;
             self.replace_machine(machine);
         } else {
             let (loader, without_rows) = Loader::new::<M>(root, &tables).map_err(invalid)?;
@@ -233,7 +236,8 @@ impl<M: Machine> MachineService<M> {
         let Some(loader) = &mut self.snapshots.loader else {
             return Err(labgob::Error::Invalid("it has more parts than it has announced".into()));
         };
-        let rows = loader.load(part).map_err(invalid)?;
+        let rows =
+            handover::with_origin(self.position.origin(), || loader.load(part)).map_err(invalid)?;
         self.garbage.release(rows.saturating_mul(2));
         self.finish_loading()
     }
@@ -241,8 +245,16 @@ impl<M: Machine> MachineService<M> {
     /// Begins to use the loaded state, if it is complete.
     fn finish_loading(&mut self) -> Result<(), labgob::Error> {
         if let Some(mut loader) = self.snapshots.loader.take_if(|it| it.is_complete()) {
-            let machine = loader.frozen.thaw().map_err(invalid)?;
-            self.replace_machine(machine);
+            let origin = self.position.origin();
+            for (number, place) in loader.frozen.places.iter_mut().enumerate() {
+                if let Some(table) = &mut place.table {
+                    let from_now = Inserts { origin, count: table.len() as u64 };
+                    *table.inserts() =
+                        self.snapshots.inserts.get(number).copied().unwrap_or(from_now);
+                }
+            }
+            let machine = handover::with_origin(origin, || loader.frozen.load());
+            self.replace_machine(machine.map_err(invalid)?);
         }
         if !self.snapshots.is_loading() {
             self.on_change();

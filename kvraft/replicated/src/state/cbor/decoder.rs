@@ -2,17 +2,22 @@
 
 use super::{
     ARRAY, BIG_NEGATIVE, BIG_UNSIGNED, BYTES, END, Error, F32, F64, FALSE, MAP, NEGATIVE, NULL,
-    Result, SOME, STATE_DEPTH, TAG, TEXT, TRUE, UNSIGNED, too_deep,
+    Result, SOME, STATE_DEPTH, TAG, TEXT, TRUE, UNSIGNED, too_deep, unknown_field,
 };
 use crate::state::frozen::{Place, Visit};
 use crate::state::handover::{self, TABLE};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeSeed, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer, forward_to_deserialize_any};
+use serde::{Deserialize, Deserializer};
+use std::ops::Range;
 
 /// The name with which `serde_json::value::RawValue` calls serde. It writes a struct, and reads a
 /// newtype struct.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
+
+/// The bytes that serde has read without naming a type, in order. It does that for `flatten`,
+/// `untagged` and `tag`, and then drops unknown fields without telling the decoder.
+pub type Buffered = Vec<Range<usize>>;
 
 /// Decodes a value with at most `depth` levels of arrays and maps.
 ///
@@ -28,8 +33,12 @@ pub fn decode_known<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) ->
 }
 
 /// Decodes the first value as [`decode`] does, and leaves the rest in `bytes`.
-pub fn decode_next<'de, T: Deserialize<'de>>(bytes: &mut &'de [u8], depth: usize) -> Result<T> {
-    let mut decoder = Decoder::new(bytes, depth);
+pub fn decode_next<'de, T: Deserialize<'de>>(
+    bytes: &mut &'de [u8],
+    depth: usize,
+    buffered: &mut Buffered,
+) -> Result<T> {
+    let mut decoder = Decoder { buffered: Some(buffered), ..Decoder::new(bytes, depth) };
     let value = T::deserialize(&mut decoder)?;
     *bytes = decoder.rest;
     Ok(value)
@@ -37,11 +46,15 @@ pub fn decode_next<'de, T: Deserialize<'de>>(bytes: &mut &'de [u8], depth: usize
 
 /// Decodes a state whose tables are in `places`. A place without a table gets an empty one, if the
 /// state has a table there.
-pub fn decode_root<'de, T: Deserialize<'de>>(root: &'de [u8], places: &mut [Place]) -> Result<T> {
+pub fn decode_root<'de, T: Deserialize<'de>>(
+    root: &'de [u8],
+    places: &mut [Place],
+    buffered: Option<&mut Buffered>,
+) -> Result<T> {
     for place in &mut *places {
         place.visit = Visit::NotReached;
     }
-    let mut decoder = Decoder { places, ..Decoder::new(root, STATE_DEPTH) };
+    let mut decoder = Decoder { places, buffered, ..Decoder::new(root, STATE_DEPTH) };
     let state = decoder.read_all();
     let read = root.len() - decoder.rest.len();
     for place in places {
@@ -57,6 +70,7 @@ pub(super) struct Decoder<'de, 'a> {
     /// The length of all input.
     length: usize,
     places: &'a mut [Place],
+    buffered: Option<&'a mut Buffered>,
     depth_left: usize,
     skips_fields: bool,
     /// The names of the latest field and struct.
@@ -85,11 +99,22 @@ impl<'de> Decoder<'de, '_> {
             rest: bytes,
             length: bytes.len(),
             places: &mut [],
+            buffered: None,
             depth_left: depth,
             skips_fields: false,
             field: "",
             type_name: "",
         }
+    }
+
+    pub fn offset(&self) -> usize {
+        self.length - self.rest.len()
+    }
+
+    #[inline]
+    fn visit_next<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
+        let item = self.item()?;
+        self.visit(&item, visitor)
     }
 
     fn read_all<T: Deserialize<'de>>(&mut self) -> Result<T> {
@@ -99,7 +124,7 @@ impl<'de> Decoder<'de, '_> {
 
     /// Gives a `Table` the rows of its place, if it has one.
     fn visit_table<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
-        let offset = self.length - self.rest.len();
+        let offset = self.offset();
         let Ok(index) = self.places.binary_search_by_key(&offset, |place| place.offset) else {
             return visitor.visit_newtype_struct(self);
         };
@@ -204,12 +229,27 @@ impl<'de> Decoder<'de, '_> {
     }
 }
 
+/// Implements methods that read the next value, whatever it is.
+macro_rules! next_value {
+    ($($method:ident($($unused:ty),*))*) => {$(
+        #[inline]
+        fn $method<V: Visitor<'de>>(self, $(_: $unused,)* visitor: V) -> Result<V::Value> {
+            self.visit_next(visitor)
+        }
+    )*};
+}
+
 impl<'de> Deserializer<'de> for &mut Decoder<'de, '_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let item = self.item()?;
-        self.visit(&item, visitor)
+        // The range includes those of the values within it.
+        let Some(buffered) = self.buffered.take() else { return self.visit_next(visitor) };
+        let start = self.offset();
+        let value = self.visit_next(visitor);
+        buffered.push(start..self.offset());
+        self.buffered = Some(buffered);
+        value
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -227,7 +267,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de, '_> {
     ) -> Result<V::Value> {
         match name {
             TABLE => self.visit_table(visitor),
-            RAW_JSON => self.deserialize_any(visitor),
+            RAW_JSON => self.visit_next(visitor),
             _ => visitor.visit_newtype_struct(self),
         }
     }
@@ -254,7 +294,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de, '_> {
         visitor: V,
     ) -> Result<V::Value> {
         self.type_name = name;
-        self.deserialize_any(visitor)
+        self.visit_next(visitor)
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -282,15 +322,16 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de, '_> {
         if is_empty || self.skips_fields {
             return self.visit(&item, visitor);
         }
-        Err(Error::custom(format_args!(
-            "unknown field `{}`, whose value would be lost",
-            self.field
-        )))
+        Err(unknown_field(self.field))
     }
 
-    forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
-        seq tuple tuple_struct map
+    next_value! {
+        deserialize_bool() deserialize_char() deserialize_f32() deserialize_f64()
+        deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64() deserialize_i128()
+        deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64() deserialize_u128()
+        deserialize_str() deserialize_string() deserialize_bytes() deserialize_byte_buf()
+        deserialize_unit() deserialize_unit_struct(&str) deserialize_seq() deserialize_map()
+        deserialize_tuple(usize) deserialize_tuple_struct(&str, usize)
     }
 }
 

@@ -8,24 +8,66 @@ use crate::state::frozen::Place;
 use crate::state::handover::{self, TABLE};
 use serde::{Serialize, Serializer, ser};
 
+/// A checksum of the types in a value, which its bytes don't show. Their order doesn't count. Only
+/// one program can compare it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Types(u64);
+
+impl Types {
+    #[inline]
+    fn note(&mut self, name: &str) {
+        let hash =
+            name.bytes().fold(0_u64, |it, byte| it.wrapping_mul(1_000_003) ^ u64::from(byte));
+        self.add(Self(hash));
+    }
+
+    #[inline]
+    pub fn add(&mut self, other: Self) {
+        self.0 = self.0.wrapping_add(other.0);
+    }
+}
+
 /// Appends a value to `bytes`.
-pub fn encode_into<T: Serialize + ?Sized>(value: &T, bytes: &mut Vec<u8>) -> Result {
-    value.serialize(&mut Encoder { bytes, depth_left: STATE_DEPTH, places: None })
+pub fn encode_into<T: Serialize + ?Sized>(value: &T, bytes: &mut Vec<u8>) -> Result<Types> {
+    Encoder::run(value, bytes, None)
 }
 
 /// Appends a value to `bytes`, but with an empty map for each table. The tables go to `places`.
-pub fn encode_root(value: &impl Serialize, bytes: &mut Vec<u8>, places: &mut Vec<Place>) -> Result {
-    value.serialize(&mut Encoder { bytes, depth_left: STATE_DEPTH, places: Some(places) })
+pub fn encode_root(
+    value: &impl Serialize,
+    bytes: &mut Vec<u8>,
+    places: &mut Vec<Place>,
+) -> Result<Types> {
+    Encoder::run(value, bytes, Some(places))
 }
 
 struct Encoder<'a> {
     bytes: &'a mut Vec<u8>,
     depth_left: usize,
     places: Option<&'a mut Vec<Place>>,
+    types: Types,
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "serde's methods return these results")]
 impl Encoder<'_> {
+    #[inline]
+    fn run<T: Serialize + ?Sized>(
+        value: &T,
+        bytes: &mut Vec<u8>,
+        places: Option<&mut Vec<Place>>,
+    ) -> Result<Types> {
+        let mut encoder =
+            Encoder { bytes, depth_left: STATE_DEPTH, places, types: Types::default() };
+        value.serialize(&mut encoder)?;
+        Ok(encoder.types)
+    }
+
+    #[inline]
+    fn named(&mut self, name: &str) -> &mut Self {
+        self.types.note(name);
+        self
+    }
+
     #[inline]
     fn item(&mut self, first: u8, rest: &[u8]) -> Result {
         self.bytes.push(first);
@@ -81,7 +123,7 @@ macro_rules! widened {
     ($($name:ident($type:ty) => $wide:ident,)*) => {$(
         #[inline]
         fn $name(self, value: $type) -> Result {
-            self.$wide(value.into())
+            self.named(stringify!($type)).$wide(value.into())
         }
     )*};
 }
@@ -130,7 +172,7 @@ impl Serializer for &mut Encoder<'_> {
         self.item(F64, &value.to_be_bytes())
     }
     fn serialize_char(self, value: char) -> Result {
-        self.serialize_str(value.encode_utf8(&mut [0; 4]))
+        self.named("char").serialize_str(value.encode_utf8(&mut [0; 4]))
     }
     fn serialize_str(self, value: &str) -> Result {
         self.string(TEXT, value.as_bytes())
@@ -139,11 +181,11 @@ impl Serializer for &mut Encoder<'_> {
         self.string(BYTES, value)
     }
     fn serialize_none(self) -> Result {
-        self.serialize_unit()
+        self.named("None").serialize_unit()
     }
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
         let start = self.bytes.len();
-        value.serialize(&mut *self)?;
+        value.serialize(self.named("Some"))?;
         if matches!(self.bytes.get(start), Some(&(NULL | TAG))) {
             self.bytes.splice(start..start, [TAG, SOME]);
         }
@@ -152,11 +194,13 @@ impl Serializer for &mut Encoder<'_> {
     fn serialize_unit(self) -> Result {
         self.item(NULL, &[])
     }
-    fn serialize_unit_struct(self, _: &str) -> Result {
-        self.serialize_unit()
+    #[inline]
+    fn serialize_unit_struct(self, name: &str) -> Result {
+        self.named(name).serialize_unit()
     }
-    fn serialize_unit_variant(self, _: &str, _: u32, name: &str) -> Result {
-        self.serialize_str(name)
+    #[inline]
+    fn serialize_unit_variant(self, of: &str, _: u32, name: &str) -> Result {
+        self.named(of).serialize_str(name)
     }
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result {
         if name == TABLE
@@ -166,38 +210,43 @@ impl Serializer for &mut Encoder<'_> {
             places.push(Place::new(self.bytes.len(), Some(table)));
             return self.open(MAP)?.close(1);
         }
-        value.serialize(self)
+        value.serialize(self.named(name))
     }
+    #[inline]
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
-        _: &str,
+        of: &str,
         _: u32,
         name: &str,
         value: &T,
     ) -> Result {
-        value.serialize(self.open_variant(name)?)?;
+        value.serialize(self.named(of).open_variant(name)?)?;
         self.close(1)
     }
     fn serialize_seq(self, _: Option<usize>) -> Result<Self> {
         self.open(ARRAY)
     }
     fn serialize_tuple(self, _: usize) -> Result<Self> {
-        self.open(ARRAY)
+        self.named("tuple").open(ARRAY)
     }
-    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Self> {
-        self.open(ARRAY)
+    #[inline]
+    fn serialize_tuple_struct(self, name: &str, _: usize) -> Result<Self> {
+        self.named(name).open(ARRAY)
     }
-    fn serialize_tuple_variant(self, _: &str, _: u32, name: &str, _: usize) -> Result<Self> {
-        self.open_variant(name)?.open(ARRAY)
+    #[inline]
+    fn serialize_tuple_variant(self, of: &str, _: u32, name: &str, _: usize) -> Result<Self> {
+        self.named(of).open_variant(name)?.open(ARRAY)
     }
     fn serialize_map(self, _: Option<usize>) -> Result<Self> {
         self.open(MAP)
     }
-    fn serialize_struct(self, _: &str, _: usize) -> Result<Self> {
-        self.open(MAP)
+    #[inline]
+    fn serialize_struct(self, name: &str, _: usize) -> Result<Self> {
+        self.named(name).open(MAP)
     }
-    fn serialize_struct_variant(self, _: &str, _: u32, name: &str, _: usize) -> Result<Self> {
-        self.open_variant(name)?.open(MAP)
+    #[inline]
+    fn serialize_struct_variant(self, of: &str, _: u32, name: &str, _: usize) -> Result<Self> {
+        self.named(of).open_variant(name)?.open(MAP)
     }
 }
 

@@ -32,6 +32,59 @@ fn digest(decoder: &mut Decoder<'_, '_>) -> Result<u64> {
     Ok(sum)
 }
 
+/// A number, a text, a byte string or `true` within a value. It isn't empty.
+pub struct Leaf<'a> {
+    /// Covers the keys that lead to it, but no places in lists.
+    pub digest: u64,
+    /// The last of these keys that is a text.
+    pub field: &'a str,
+    /// The offset of a byte whose lowest bit can be flipped to get another value of its kind.
+    pub offset: usize,
+}
+
+pub fn visit_leaves<'a>(bytes: &'a [u8], visit: &mut dyn FnMut(Leaf<'a>)) -> Result {
+    leaves(&mut Decoder::new(bytes, 0), 0, "", visit)
+}
+
+fn leaves<'a>(
+    decoder: &mut Decoder<'a, '_>,
+    path: u64,
+    field: &'a str,
+    visit: &mut dyn FnMut(Leaf<'a>),
+) -> Result {
+    let (rest, start) = (decoder.rest, decoder.offset());
+    let offset = match decoder.item()? {
+        Item::Unsigned(0)
+        | Item::F32(0.0)
+        | Item::F64(0.0)
+        | Item::Bool(false)
+        | Item::Bytes([])
+        | Item::Text("")
+        | Item::Null => return Ok(()),
+        Item::Some => return leaves(decoder, path, field, visit),
+        Item::Array => {
+            while !decoder.skip(&[END]) {
+                leaves(decoder, path, field, visit)?;
+            }
+            return Ok(());
+        }
+        Item::Map => {
+            while !decoder.skip(&[END]) {
+                let key = Decoder::new(decoder.rest, 0).item()?;
+                let field = if let Item::Text(name) = key { name } else { field };
+                let path = mix(path, digest(decoder)?);
+                leaves(decoder, path, field, visit)?;
+            }
+            return Ok(());
+        }
+        // A type may round the last bits away.
+        Item::F32(_) | Item::F64(_) => start + 2,
+        _ => decoder.offset() - 1,
+    };
+    visit(Leaf { digest: mix(path, xxh3_64(&rest[..decoder.offset() - start])), field, offset });
+    Ok(())
+}
+
 /// Returns a value as a text in the style of `Debug`.
 pub fn describe(bytes: &[u8]) -> String {
     describe_as(bytes, Style::Value)

@@ -41,15 +41,28 @@ impl Machine for Alarm {
 
 type Servers = World<SimulatedServer<Alarm>>;
 
+/// Returns three servers that have just booted, each with its initial count of changes.
+fn boot(changes: [u64; 3]) -> (Servers, [NodeId; 3]) {
+    let mut world = World::new(1, Network::reliable());
+    let servers = changes.map(|changes| {
+        world.add(move |cx| {
+            let initial = Observed::new(Alarm { changes, ..Alarm::default() });
+            let version = Rc::new(Simulation::new(Alarm::default()).version);
+            SimulatedServer::boot(
+                cx,
+                MachineService::new(initial).unwrap(),
+                version,
+                Duration::ZERO,
+                LOG_LIMIT,
+            )
+        })
+    });
+    (world, servers)
+}
+
 /// Returns three servers, of which the first leads.
 fn cluster() -> (Servers, [NodeId; 3]) {
-    let mut world = World::new(1, Network::reliable());
-    let boot = |cx: &mut Cx<'_>| {
-        let service = MachineService::new(Observed::new(Alarm::default())).unwrap();
-        let version = Rc::new(Simulation::new(Alarm::default()).version);
-        SimulatedServer::boot(cx, service, version, Duration::ZERO, LOG_LIMIT)
-    };
-    let servers = [(); 3].map(|()| world.add(boot));
+    let (mut world, servers) = boot([0; 3]);
     world.run_for(Duration::from_secs(1));
     assert!(world.node(servers[0]).unwrap().status().leading_term.is_some());
     (world, servers)
@@ -59,10 +72,10 @@ fn service(world: &Servers, id: NodeId) -> &MachineService<Observed<Alarm>> {
     world.node(id).unwrap().server.server().service().service()
 }
 
-fn call(world: &mut Servers, server: NodeId, ms: u64) {
+fn call(world: &mut Servers, server: NodeId, ms: u64) -> AnyCall {
     let op = Op::of::<Observed<Alarm>>(&(ms, ms), None).unwrap();
     let id = RequestId(SessionId { client: ClientId::new(ms), since: 0 });
-    world.poke(server, |node, cx| drop(node.call(cx, op, id)));
+    world.poke(server, |node, cx| node.call(cx, op, id)).unwrap()
 }
 
 #[test]
@@ -70,7 +83,7 @@ fn followers_see_changes_and_deadlines_before_the_next_heartbeat() {
     let (mut world, servers) = cluster();
     // The second deadline has passed when its operation is applied.
     for (ms, changes) in [(60_000, 1), (1, 3)] {
-        call(&mut world, servers[0], ms);
+        let _call = call(&mut world, servers[0], ms);
         world.run_for(Duration::from_millis(35));
         assert_eq!(servers.map(|id| service(&world, id).machine.machine.changes), [changes; 3]);
     }
@@ -78,11 +91,8 @@ fn followers_see_changes_and_deadlines_before_the_next_heartbeat() {
 
 #[test]
 fn a_snapshot_lacks_the_level_that_its_leader_has_only_proposed() {
-    let (mut world, servers) = cluster();
+    let (mut world, servers) = boot([0; 3]);
     let leader = servers[0];
-    call(&mut world, leader, 60_000);
-    world.run_for(Duration::from_millis(100));
-    world.poke(leader, |node, cx| drop(node.upgrade(cx)));
     while world.disk(leader).level() == 0 {
         world.step();
     }
@@ -93,7 +103,6 @@ fn a_snapshot_lacks_the_level_that_its_leader_has_only_proposed() {
     assert_eq!(service(&world, leader).now().level, 0);
     world.restart(leader).unwrap();
     world.rejoin(leader);
-    world.poke(leader, |node, cx| drop(node.upgrade(cx)));
     world.run_for(Duration::from_secs(5));
     assert_eq!(servers.map(|id| service(&world, id).machine.machine.upgrades), [1; 3]);
 }
@@ -150,4 +159,35 @@ fn a_cursor_ignores_late_moves_and_deposed_leaders() {
     assert!(second.term > first.term && second.fencing_token > first.fencing_token);
     assert_eq!(move_to(&mut world, first.term, 3, 30), 20);
     assert_eq!(move_to(&mut world, second.term, 3, 25), 25);
+}
+
+#[test]
+fn a_dropped_call_is_not_repeated_at_the_next_leader() {
+    let (mut world, [leader, follower, _]) = cluster();
+    world.isolate(leader);
+    let calls = [60_000, 70_000].map(|ms| call(&mut world, follower, ms));
+    world.run_for(Duration::from_millis(50));
+    let [_kept, dropped] = calls;
+    drop(dropped);
+    world.run_for(Duration::from_secs(3));
+    assert_eq!(service(&world, follower).machine.machine.changes, 1);
+}
+
+#[test]
+fn a_leader_in_the_minority_sends_nothing_more() {
+    let (mut world, [wrong, second, third]) = boot([1_000, 0, 0]);
+    let mut reads = Vec::new();
+    while world.node(wrong).unwrap().stop_reason().is_none() {
+        assert!(world.now().since(labrpc::SimTime::ZERO) < Duration::from_secs(9));
+        world.node(wrong).unwrap().send_answers();
+        reads.retain_mut(|it| poll(it).is_pending());
+        reads.extend(world.poke(wrong, |node, cx| node.read(cx, ReadKind::Local)));
+        world.step_until(world.now() + Duration::from_millis(10));
+    }
+    world.node(wrong).unwrap().send_answers();
+    assert!(!reads.is_empty());
+    assert!(reads.iter_mut().all(|it| poll(it) == Poll::Ready(Err(Error::Stopped))));
+    world.run_for(Duration::from_secs(5));
+    let leaders = [wrong, second, third].map(|id| world.node(id).unwrap().status().leading_term);
+    assert!(matches!(leaders, [None, Some(_), None] | [None, None, Some(_)]), "{leaders:?}");
 }

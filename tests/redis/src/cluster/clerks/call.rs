@@ -99,7 +99,7 @@ impl Call {
             }
             (ErrorKind::Cancelled, _) => match self.last_action {
                 Some(Action::Cancel) if can_resume => Some(Excuse::ClerkCancelled),
-                Some(Action::Release) if self.op == Op::Length => Some(Excuse::ClerkCancelled),
+                Some(Action::Release) => Some(Excuse::ClerkCancelled),
                 _ => None,
             },
             (_, Op::Length) => None,
