@@ -99,7 +99,7 @@ pub use frontend::{GatewayFrontend, simulated_frontend};
 pub use links::Links;
 pub use members::list_members;
 pub use monitoring::{Published, end_metrics, latest_metrics};
-pub use options::Options;
+pub use options::{Options, UserLogins};
 pub use pace::Stopwatch;
 pub use password::{PasswordCheck, is_equal};
 pub use prepared::Prepared;

@@ -5,11 +5,12 @@ use crate::error::HostError;
 use crate::password::PasswordCheck;
 use kvraft_rsm::internal::is_same_address;
 use kvraft_rsm::{Config, Reads};
-use runtime::internal::Identity;
+use runtime::internal::{Access, Identity, Login, Passwords};
 use runtime::{Certificates, JournalOptions};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// After a snapshot, the log keeps its latest entries for followers that are a little behind: one
@@ -40,8 +41,10 @@ pub struct Options {
     pub certificates: Option<PathBuf>,
     /// The password with which clients log in.
     pub password: Option<String>,
-    /// Checks the passwords of a server that has users in place of `password`.
-    pub users: Option<PasswordCheck>,
+    /// The users of a server that has them in place of `password`.
+    pub users: Option<UserLogins>,
+    /// Whether the server may start with less protection than at its last start.
+    pub allows_weaker_access: bool,
     /// The data directory.
     pub data: PathBuf,
     /// Whether the server is a `Replica`.
@@ -62,6 +65,15 @@ pub struct Options {
     pub max_output: usize,
     /// How many clients may be connected.
     pub max_clients: usize,
+}
+
+/// What a server needs to know of its users, which can change while it runs.
+#[derive(Clone)]
+pub struct UserLogins {
+    /// Checks the password of any user.
+    pub check: PasswordCheck,
+    /// Returns the passwords of the admins.
+    pub admin_passwords: Passwords,
 }
 
 /// The addresses of a server beside the first ones, for servers and for clients. A host name can
@@ -107,7 +119,7 @@ impl Options {
         };
         let has_changed = |it: &Identity| it.me == self.me && it.standing.has_list;
         let Some(own) = Identity::try_read(&self.data)?.filter(has_changed) else {
-            return Ok((find(&self.peers, self.me.into())?, self.me));
+            return Ok((find(&self.peers, self.me.into())?, self.choose_certificate(None)));
         };
         if own.standing.address.is_none() {
             return Ok((find(&self.peers, self.me.into())?, self.choose_certificate(None)));
@@ -128,14 +140,27 @@ impl Options {
         Ok((Addresses { servers, names: own.founders, listen }, files))
     }
 
-    /// Returns the number of the certificate's files after a change of the membership. A server
-    /// may then show any certificate of its cluster. It prefers its own, and then that of the
-    /// `founder` at its address, whose host name is in the certificate.
+    /// Returns the number of the certificate's files. A server may show any certificate of its
+    /// cluster, but clients may look for its host name there. So it prefers its own, then that of
+    /// the `founder` at its address, and then one that no first server would choose.
     fn choose_certificate(&self, founder: Option<usize>) -> u16 {
         let Some(folder) = &self.certificates else { return self.me };
         let has_key = |number: &u16| folder.join(format!("server-{}.key", number + 1)).exists();
         let preferred = [self.me].into_iter().chain(founder.map(|it| it as u16));
-        preferred.chain(0..self.me.max(100)).find(has_key).unwrap_or(self.me)
+        let count = self.peers.len() as u16;
+        preferred.chain(count..self.me.max(100)).chain(0..count).find(has_key).unwrap_or(self.me)
+    }
+
+    /// Returns what the server asks of its clients.
+    pub(crate) fn access(&self) -> Access {
+        let password = self.password.clone();
+        let (login, passwords): (_, Passwords) = match (&self.users, password) {
+            (Some(users), _) => (Login::Users, users.admin_passwords.clone()),
+            (None, Some(password)) => (Login::Password, Arc::new(move || vec![password.clone()])),
+            (None, None) => (Login::Open, Arc::new(Vec::new)),
+        };
+        let (has_checksum, may_weaken) = (!self.has_machine, self.allows_weaker_access);
+        Access { login, passwords, has_checksum, may_weaken }
     }
 
     /// Checks the options, and returns those for the runtime. `checks_password` is

@@ -99,15 +99,16 @@ impl Prepared {
         check_interface(&options, &node)?;
         node.also_listen(&servers, &clients);
         node.limit_unsent(options.max_output);
-        // The password of a `Replica` is only for operators, and each server may have its own.
-        if !options.has_machine {
-            // The passwords of users change while servers run, so only their presence counts.
-            let users = options.users.is_some().then_some("users");
-            node.compare_password(options.password.as_deref().or(users));
+        node.set_access(options.access())?;
+        if options.allows_weaker_access {
+            log::warn!(
+                "weaker access is allowed, so the port for servers asks for no password. Take that \
+                 option away once all servers are changed"
+            );
         }
         let (health, questions) = health::connect(node.stopper());
         let health = Arc::new(health);
-        let password = options.users.or(options.password.map(password::only));
+        let password = options.users.map(|it| it.check).or(options.password.map(password::only));
         let pages = Pages { figures: Published::default(), health, certificates, password };
         let monitoring = match &options.metrics {
             Some(address) => ports::start(address, checks_password, &pages)?,

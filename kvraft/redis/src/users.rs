@@ -174,6 +174,12 @@ impl Users {
         u32::from_le_bytes(*hash.first_chunk().expect("SHA-1 has 20 bytes"))
     }
 
+    /// Returns the passwords of all admins.
+    pub fn admin_passwords(&self) -> Vec<String> {
+        let admins = self.0.iter().filter(|user| user.role == Role::Admin);
+        admins.flat_map(|user| user.passwords.clone()).collect()
+    }
+
     /// Returns the password with which this server logs in at other groups.
     pub(crate) fn admin_password(&self) -> Option<&String> {
         self.0.iter().find(|user| user.role == Role::Admin)?.passwords.first()

@@ -31,7 +31,7 @@ use crate::dispatch::StoreDispatch;
 use database_limits::DatabaseLimits;
 use kvraft_host::dispatch::Direct;
 use kvraft_host::operator::check_ignored;
-use kvraft_host::{Options, PasswordCheck, Prepared, Protocol, client_name};
+use kvraft_host::{Options, Prepared, Protocol, UserLogins, client_name};
 use kvraft_redis::connection::{Connection, Shared};
 use kvraft_redis::users::CurrentUsers;
 use kvraft_redis::{Driver, shared_with_users};
@@ -136,6 +136,13 @@ pub struct Serve {
     /// you trust. Clients with TLS use the same port, and the servers use TLS among each other.
     #[arg(long)]
     plain_clients: bool,
+    /// Start with less protection than last time: without the password, the users file or the
+    /// certificates.
+    ///
+    /// While it is set, the server also accepts other servers that don't prove the password, such
+    /// as those of version 0.8.0.
+    #[arg(long)]
+    allow_weaker_access: bool,
     /// How many clients may be connected at a time
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     max_clients: usize,
@@ -231,11 +238,7 @@ impl Serve {
     }
 
     /// Returns the plain options. `checks_password` is [`Protocol::CHECKS_PASSWORD`].
-    fn options(
-        &self,
-        checks_password: bool,
-        users: Option<PasswordCheck>,
-    ) -> Result<Options, String> {
+    fn options(&self, checks_password: bool, users: Option<UserLogins>) -> Result<Options, String> {
         if self.users_file.is_some() && users.is_none() {
             return Err("--users-file: only the key/value store has users".into());
         }
@@ -261,6 +264,7 @@ impl Serve {
                 None
             },
             users,
+            allows_weaker_access: self.allow_weaker_access,
             data: self.data.clone(),
             has_machine: false,
             record: self.record.record.map(|limit| (limit, kvraft_store::recorded::program())),
@@ -339,11 +343,11 @@ impl Serve {
         let database_limits = self.database_limits.get(self.max_data.bytes)?;
         let store = Driver::store(self.max_data.bytes).with_limits(&database_limits);
         let users = self.users()?;
-        let is_password = users.clone().map(|users| -> PasswordCheck {
-            Arc::new(move |password| users.get().log_in(None, password).is_some())
-        });
-        let options = self.options(true, is_password)?;
+        let options = self.options(true, users.as_ref().map(users_file::logins))?;
         let password = options.password.clone();
+        if owns_process && password.is_none() && users.is_none() {
+            variables::check_no_lost_login(&<Start as clap::CommandFactory>::command())?;
+        }
         let mut prepared = self.open::<Store, Connection>(options)?;
         let random = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
         let (me, max_input) = (prepared.me, self.max_input.bytes);

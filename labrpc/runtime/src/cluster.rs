@@ -45,13 +45,15 @@ mod tests;
 
 pub(crate) use changes::News;
 pub use changes::Roster;
-pub(crate) use hello::{Details, Hello};
+pub(crate) use hello::{Details, Hello, Offer};
 pub use identity::{Identity, Standing};
 pub(crate) use new_folder::check_ready;
 pub use new_folder::{
     BACKUP_TIME_FILE, FolderState, discard_folder, fill_new_folder, try_fill_new_folder,
 };
+pub(crate) use passwords::Shown;
 
+use crate::access::Guard;
 use crate::error::Error;
 use crate::journal::{read_durably, replace_file};
 use crate::lookup::are_same_servers;
@@ -72,6 +74,9 @@ const RESTORED_FILE: &str = "restored";
 
 /// The file in the folder of a server that has lost an earlier folder.
 const REJOINING_FILE: &str = "rejoining";
+
+/// The file in the folder of a single server that has founded a cluster beside its own.
+const SUPERSEDED_FILE: &str = "superseded";
 
 /// The ids of clusters that began with a backup have this bit.
 const RESTORED: u64 = 1 << 63;
@@ -173,8 +178,7 @@ pub(crate) struct Cluster {
     old_copies: BTreeSet<u16>,
     /// The voters in the latest list. Empty if the log has never had one.
     pub voters: Vec<u16>,
-    /// The checksum of the password for clients.
-    password: Option<u32>,
+    pub guard: Guard,
     /// `None` during the start, which fails if it gets no descriptor.
     waiting: Option<(Arc<Shortages>, Stopper)>,
 }
@@ -193,13 +197,14 @@ impl Cluster {
     ) -> Result<Self, Error> {
         check_ready(folder)?;
         let file = folder.join(FILE);
-        let Identity { membership, folders, standing, old_copies, .. } = match read_durably(&file) {
+        let identity = match read_durably(&file) {
             Ok(text) => parse(&file, &String::from_utf8_lossy(&text), me, servers)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Identity::new(servers.to_vec(), me)
             }
             Err(error) => return Err(format!("can't read {}: {error}", file.display()).into()),
         };
+        let Identity { membership, folders, standing, old_copies, access, .. } = identity;
         let others = vec![None; servers.len()];
         let restored = restored(folder)?;
         let mut cluster = Self {
@@ -214,10 +219,11 @@ impl Cluster {
             roster: Roster::default(),
             old_copies,
             voters: Vec::new(),
-            password: None,
+            guard: Guard::new(access),
             waiting: None,
         };
         cluster.check_no_copy()?;
+        cluster.check_not_superseded()?;
         cluster.advance(draw)?;
         Ok(cluster)
     }
@@ -235,7 +241,8 @@ impl Cluster {
             news: self.news_for(to),
             address: self.standing.address.clone(),
             details: Some(Details {
-                password: self.password,
+                password: self.guard.checksum(),
+                offer: Some(self.offer()),
                 voters: self.voters.clone(),
                 old_copies: self.old_copies.iter().copied().collect(),
                 ..Details::default()

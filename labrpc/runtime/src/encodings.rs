@@ -23,7 +23,11 @@ impl Hello {
         let news = NEWS.iter().position(|it| Some(*it) == self.news).map(|it| it as u32);
         if let Some(details) = &self.details {
             self.folders.push(news.unwrap_or(NO_NEWS));
-            self.folders.extend(labgob::encode(details).into_iter().map(u32::from));
+            let mut fields = labgob::encode(details);
+            if let Some(offer) = &details.offer {
+                labgob::encode_into(offer, &mut fields);
+            }
+            self.folders.extend(fields.into_iter().map(u32::from));
         } else {
             self.folders.extend(news);
         }
@@ -53,6 +57,10 @@ impl Hello {
 
 fn decode_details(numbers: &[u32]) -> Option<Details> {
     let bytes: Vec<_> = numbers.iter().map(|it| u8::try_from(*it).ok()).collect::<Option<_>>()?;
-    let (details, _later_fields) = labgob::decode_prefix(&bytes).ok()?;
+    let (mut details, rest) = labgob::decode_prefix::<Details>(&bytes).ok()?;
+    if !rest.is_empty() {
+        let (offer, _later_fields) = labgob::decode_prefix(rest).ok()?;
+        details.offer = Some(offer);
+    }
     Some(details)
 }

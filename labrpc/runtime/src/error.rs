@@ -51,6 +51,8 @@ pub enum Remedy {
     AddServer,
     /// Repeat the interrupted [preparation](crate::fill_new_folder) of the data directory.
     PrepareAgain,
+    /// Give the server its password or its certificates again, or allow it to run without them.
+    AllowWeakerAccess,
 }
 
 impl Error {

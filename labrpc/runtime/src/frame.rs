@@ -48,6 +48,10 @@ pub(crate) enum Kind {
     Part = 3,
     /// The last part of a long message.
     LastPart = 4,
+    /// Random bytes, for which the caller must give a proof. Only a caller with keys gets them.
+    Challenge = 5,
+    /// The proof of a password. It follows a challenge.
+    Proof = 6,
 }
 
 /// Appends a frame whose content `write` appends.
@@ -244,6 +248,8 @@ impl FrameReader {
             2 => Kind::Refusal,
             3 => Kind::Part,
             4 => Kind::LastPart,
+            5 => Kind::Challenge,
+            6 => Kind::Proof,
             kind => return Err(format!("a frame has the unknown kind {kind}")),
         };
         if rest.len() < length {

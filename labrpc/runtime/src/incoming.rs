@@ -1,5 +1,6 @@
 //! The incoming connections on the port for other servers.
 
+use crate::access::{Challenge, Keys, Proof, Side, Verdict};
 use crate::cluster::{Hello, Membership};
 use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};
 use crate::lookup::are_same_servers;
@@ -30,6 +31,11 @@ pub(crate) struct Incoming {
     pub hello: Option<Hello>,
     /// An introduction that waits until the process at the sender's address confirms it.
     pub claim: Option<Hello>,
+    /// An introduction that waits for the proof of a password.
+    unproven: Option<Hello>,
+    challenge: Option<Challenge>,
+    /// What the other side has proved.
+    pub verdict: Verdict,
     /// When the connection was accepted.
     pub since: Instant,
     /// Whether the [`PREAMBLE`] has been sent back.
@@ -40,8 +46,18 @@ pub(crate) struct Incoming {
 impl Incoming {
     /// Takes a connection that was accepted at the time `since`.
     pub fn new(stream: Stream, since: Instant) -> Self {
-        let frames = FrameReader::default();
-        Self { stream, frames, hello: None, claim: None, since, has_replied: false, bytes_read: 0 }
+        Self {
+            stream,
+            frames: FrameReader::default(),
+            hello: None,
+            claim: None,
+            unproven: None,
+            challenge: None,
+            verdict: Verdict::Unproven,
+            since,
+            has_replied: false,
+            bytes_read: 0,
+        }
     }
 
     /// Returns the introduction of the other side, accepted or not.
@@ -95,7 +111,7 @@ impl Incoming {
         Ok(true)
     }
 
-    /// Checks that an introduction is meant for this server, and fits the sender's certificate.
+    /// Checks that an introduction is meant for this server.
     pub fn check_hello(&self, hello: &Hello, me: u16, servers: &[String]) -> Result<(), String> {
         if !are_same_servers(&hello.servers, servers) {
             return Err(format!(
@@ -127,10 +143,43 @@ impl Incoming {
                 me + 1
             ));
         }
-        // Certificates are numbered by their places in a list of addresses. After a change of the
-        // membership, these aren't the numbers of the servers, so that of any server will do.
-        // A server that was down during the first change has only the sender's word for it.
-        self.stream.check_server(hello.news.is_none().then_some(hello.from))
+        if self.challenge.as_ref().is_some_and(|it| (it.caller, it.listener) != (hello.from, me)) {
+            return Err("the proof of the password was for other servers".into());
+        }
+        self.stream.check_server()
+    }
+
+    /// Keeps an introduction until its sender has answered a challenge.
+    pub fn await_proof(&mut self, hello: Hello, servers: &[String]) -> Result<(), String> {
+        if self.challenge.is_none() {
+            let connection = hello.details.as_ref().map_or(0, |it| it.connection);
+            let mut challenge = Challenge::new(servers, hello.from, hello.to, connection);
+            getrandom::fill(&mut challenge.nonce)
+                .map_err(|error| format!("no random numbers: {error}"))?;
+            self.reply(Kind::Challenge, &labgob::encode(&challenge.nonce));
+            self.challenge = Some(challenge);
+        }
+        self.unproven = Some(hello);
+        Ok(())
+    }
+
+    /// Takes a proof, and answers it if it is right and meant for server `me`. Returns the
+    /// introduction that has waited for it.
+    pub fn on_proof(
+        &mut self,
+        proof: &Proof,
+        keys: &Keys,
+        me: u16,
+    ) -> Result<Option<Hello>, String> {
+        let challenge = self.challenge.clone().ok_or("a proof without a challenge")?;
+        let verdict = keys.verify(&challenge, Side::Caller, proof);
+        if verdict != Verdict::Unproven {
+            self.verdict = verdict;
+            if challenge.listener == me && self.stream.unsent() < MAX_UNSENT {
+                self.reply(Kind::Proof, &labgob::encode(&keys.prove(&challenge, Side::Listener)));
+            }
+        }
+        Ok(self.unproven.take())
     }
 
     /// Keeps an introduction as a claim.

@@ -128,11 +128,13 @@ pub fn plain_host(host: &str) -> String {
 
 /// Returns whether two lists have the same hosts and ports, in the same order.
 pub(crate) fn are_same_servers(a: &[impl AsRef<str>], b: &[String]) -> bool {
-    fn plain(server: &str) -> (String, &str) {
-        let (host, port) = server.rsplit_once(':').unwrap_or((server, ""));
-        (plain_host(host), port)
-    }
-    a.iter().map(|it| plain(it.as_ref())).eq(b.iter().map(|it| plain(it)))
+    a.iter().map(|it| plain_server(it.as_ref())).eq(b.iter().map(|it| plain_server(it)))
+}
+
+/// Returns the [plain host](plain_host) and the port of an address.
+pub(crate) fn plain_server(server: &str) -> (String, &str) {
+    let (host, port) = server.rsplit_once(':').unwrap_or((server, ""));
+    (plain_host(host), port)
 }
 
 #[test]

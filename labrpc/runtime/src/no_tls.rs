@@ -22,7 +22,7 @@ impl Certificates {
         self.accept_client().map(|_| io::empty())
     }
 
-    pub(crate) fn connect(&self, _server: Option<u16>) -> io::Result<Connection> {
+    pub(crate) fn connect(&self) -> io::Result<Connection> {
         match self.0 {}
     }
 
@@ -88,7 +88,7 @@ pub(crate) fn to_any_server(folder: &Path) -> Result<Connection, String> {
     Err(needs_feature(folder))
 }
 
-pub(crate) fn check_server(connection: &Connection, _server: Option<u16>) -> Result<(), String> {
+pub(crate) fn check_server(connection: &Connection) -> Result<(), String> {
     match connection.0 {}
 }
 

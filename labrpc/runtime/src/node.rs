@@ -179,7 +179,7 @@ impl Node {
             has_room: true,
             ..Status::default()
         };
-        let mut peers = Peers::new(&options, cluster.standing.has_list);
+        let mut peers = Peers::new(&options);
         if !cluster.standing.contacts.is_empty() {
             peers.set_members(cluster.standing.contacts.clone());
         }

@@ -5,6 +5,7 @@
 //! network may do, and the process repeats it if it still matters.
 
 mod outgoing;
+mod proofs;
 
 use crate::cluster::{Cluster, Hello};
 use crate::frame::{FrameReader, Kind, Messages, PREAMBLE, write_frame};
@@ -18,6 +19,7 @@ use labrpc::{Codec, Instant};
 use mio::net::TcpStream;
 use mio::{Registry, Token};
 use outgoing::{Outgoing, RETRY, State};
+use proofs::Proofs;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -82,8 +84,6 @@ pub(crate) struct Peers {
     /// The keys of `outgoing`.
     numbers: Rc<[usize]>,
     certificates: Option<Certificates>,
-    /// Whether the membership is known to have changed. Any server may show any certificate then.
-    pub has_list: bool,
     /// Where this server accepts the others.
     listen: SocketAddr,
     /// The connections that have opened since they were last [taken](Self::take_new_connections).
@@ -91,7 +91,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub fn new(options: &Options, has_list: bool) -> Self {
+    pub fn new(options: &Options) -> Self {
         let founders = options.servers.iter().zip(&options.names).map(|(address, name)| {
             let is_known = !(address.ip().is_unspecified() && is_host_name(name));
             (name.clone(), is_known.then_some(*address))
@@ -103,7 +103,6 @@ impl Peers {
             outgoing: BTreeMap::new(),
             numbers: Rc::default(),
             certificates: options.certificates.clone(),
-            has_list,
             listen: options.listen,
             new_connections: Vec::new(),
         };
@@ -209,10 +208,7 @@ impl Peers {
                 peer.id = getrandom::u64()
                     .map_err(|error| io::Error::other(format!("no random numbers: {error}")))?;
                 let socket = TcpStream::connect(address)?;
-                let takes_any = self.has_list || now < peer.any_certificate_until;
-                let needs_own = number < self.founders.len() && !takes_any;
-                let owner = needs_own.then_some(number as u16);
-                let tls = self.certificates.as_ref().map(|it| it.connect(owner));
+                let tls = self.certificates.as_ref().map(Certificates::connect);
                 Stream::register(socket, tls.transpose()?, registry, token(number))
             });
             match stream {
@@ -231,18 +227,12 @@ impl Peers {
     }
 
     /// Connects at once to the server that must confirm a hello. The hello says where that is,
-    /// unless this server knows better. The claim is refused at the time `expiry`.
-    pub fn on_claim(&mut self, hello: &Hello, is_address_known: bool, expiry: Instant) {
+    /// unless this server knows better.
+    pub fn on_claim(&mut self, hello: &Hello, is_address_known: bool) {
         if is_address_known && self.outgoing.contains_key(&hello.from.into()) {
             self.connect_soon(hello.from);
         } else {
             self.on_alive(hello);
-        }
-        // A server that was down during the first change needs this to reach the others.
-        if hello.news.is_some()
-            && let Some(peer) = self.outgoing.get_mut(&hello.from.into())
-        {
-            peer.any_certificate_until = expiry;
         }
     }
 
@@ -311,7 +301,7 @@ impl Peers {
             }
             State::Open { stream, .. } => {
                 stream.lock().on_event(event);
-                peer.read_replies(now)
+                peer.read_replies(now, &cluster.guard)
             }
         };
         let Err(why) = result else { return false };
@@ -339,6 +329,7 @@ impl Peers {
             ready: Messages::default(),
             held: Box::default(),
         };
+        peer.proofs = Proofs::new(cluster.challenge(number as u16, peer.id), &cluster.guard);
         if !peer.is_unstable {
             info!("connected to server {} at {}", number + 1, peer.place());
             peer.trouble.clear();
@@ -356,7 +347,7 @@ impl Peers {
 
     /// Tells a server what this server knows of the cluster, if there is a connection.
     pub fn say_hello(&mut self, number: usize, cluster: &Cluster) {
-        let may_see_password = cluster.knows_members() && self.leads_to_member(number);
+        let may_see_password = cluster.shows_checksum() && self.leads_to_member(number);
         if let Some(Outgoing { state: State::Open { stream, .. }, id, .. }) =
             self.outgoing.get_mut(&number)
         {
@@ -418,10 +409,12 @@ impl Peers {
         matches!(peer.state, State::Open { .. }) && std::mem::take(&mut peer.has_dropped)
     }
 
-    /// Iterates over the open connections, each with the number of its server and its id.
+    /// Iterates over the connections that carry messages, each with its server and its id.
     pub fn open_streams(&self) -> impl Iterator<Item = (usize, u64, &SharedStream)> {
         self.outgoing.iter().filter_map(|(number, peer)| match &peer.state {
-            State::Open { stream, .. } => Some((*number, peer.id, stream)),
+            State::Open { stream, .. } if !peer.proofs.is_awaited => {
+                Some((*number, peer.id, stream))
+            }
             _ => None,
         })
     }
@@ -457,8 +450,8 @@ impl Peers {
     pub fn flush(&mut self, now: Instant) -> Vec<usize> {
         let mut lost = Vec::new();
         for number in self.others() {
-            let Some(State::Open { stream, ready, .. }) =
-                self.outgoing.get_mut(&number).map(|it| &mut it.state)
+            let Some(Outgoing { state: State::Open { stream, ready, .. }, proofs, .. }) =
+                self.outgoing.get_mut(&number)
             else {
                 continue;
             };
@@ -469,7 +462,11 @@ impl Peers {
             ready.expire(now);
             let mut result = stream.flush();
             // Heartbeats can't overtake what the stream has, so it gets more only when it is empty.
-            while result.is_ok() && stream.is_flushed() && ready.take(stream.output()) {
+            while result.is_ok()
+                && stream.is_flushed()
+                && !proofs.is_awaited
+                && ready.take(stream.output())
+            {
                 result = stream.flush();
             }
             drop(stream);

@@ -164,9 +164,9 @@ impl Stream {
         Ok(true)
     }
 
-    /// Checks that the other side is this server. Without TLS, nothing can be checked.
-    pub fn check_server(&self, server: Option<u16>) -> Result<(), String> {
-        self.tls.as_ref().map_or(Ok(()), |tls| check_server(tls, server))
+    /// Checks that the other side is a server. Without TLS, nothing can be checked.
+    pub fn check_server(&self) -> Result<(), String> {
+        self.tls.as_deref().map_or(Ok(()), check_server)
     }
 
     /// Returns the start of the input, if any has arrived, without waiting for an event. The next

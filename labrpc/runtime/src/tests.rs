@@ -10,6 +10,7 @@ mod clients;
 mod copies;
 mod disk;
 mod mocks;
+mod passwords;
 mod sync_thread;
 
 pub(crate) use sync_thread::wait_at_gate;
@@ -216,7 +217,7 @@ fn certificates(servers: usize) -> TempDir {
 
 /// Encrypts a connection to the first server with the certificate of `server`.
 fn encrypt(folder: &TempDir, server: u16, socket: TcpStream) -> impl Read + Write {
-    let tls = Certificates::load(folder.path(), server).unwrap().connect(Some(0)).unwrap();
+    let tls = Certificates::load(folder.path(), server).unwrap().connect().unwrap();
     let rustls::Connection::Client(tls) = tls else { unreachable!("it connects as a client") };
     rustls::StreamOwned::new(tls, socket)
 }
@@ -241,7 +242,7 @@ fn servers_find_each_other_at_new_addresses() {
 }
 
 #[test]
-fn a_server_needs_its_own_certificate() {
+fn a_server_needs_a_certificate_of_its_cluster() {
     let (folder, other) = (certificates(3), certificates(3));
     let servers = Servers::start(1, 3, Some(folder.path()));
     let _second = accept_encrypted(&servers.occupy(1), &folder, 1).unwrap();
@@ -249,8 +250,7 @@ fn a_server_needs_its_own_certificate() {
         servers.introduce(from, encrypt(folder, certificate, servers.connect()))
     };
     assert_eq!(introduce(1, &folder, 1), "");
-    let refusal = introduce(1, &folder, 2);
-    assert!(refusal.contains("server 2, but the certificate belongs to another"), "{refusal}");
+    assert_eq!(introduce(1, &folder, 2), "", "a restore can change its number");
     let refusal = introduce(1, &other, 1);
     assert!(refusal.contains("BadSignature"), "{refusal}");
     let authority = |folder: &TempDir| folder.path().join("authority.crt");
@@ -267,10 +267,10 @@ fn a_server_needs_its_own_certificate() {
 
 #[test]
 fn a_server_checks_whom_it_has_reached() {
-    let folder = certificates(3);
-    for (posing, expected) in [(1, None), (2, Some("BadCertificate"))] {
+    let (folder, other) = (certificates(3), certificates(3));
+    for (posing, expected) in [(&folder, None), (&other, Some("alert"))] {
         let servers = Servers::start(1, 3, Some(folder.path()));
-        let result = accept_encrypted(&servers.occupy(1), &folder, posing).map(drop);
+        let result = accept_encrypted(&servers.occupy(1), posing, 2).map(drop);
         match expected {
             None => assert!(result.is_ok(), "{result:?}"),
             Some(expected) => assert!(result.unwrap_err().to_string().contains(expected)),

@@ -3,8 +3,8 @@
 //! Each cluster has an *authority* of its own, which signs a certificate for each server. Every
 //! certificate has two names: its server's ([`server_name`]), and one that is the same in all
 //! certificates ([`ANY_SERVER`]). The shared name proves to servers and clients that they speak
-//! with some server of the cluster. A server's own name only catches mixed-up files, because a
-//! sender that reports a change of the membership needs only the shared name.
+//! with some server of the cluster. That is all that counts, because a server's number
+//! changes when it is replaced or restored, and its certificate doesn't.
 
 #![expect(clippy::disallowed_types, reason = "real time says when to read the files again")]
 
@@ -109,7 +109,7 @@ impl Configs {
         let [certificate, key] = file_names(server).map(|name| folder.join(name));
         let cannot_use = |why| format!("can't use {}: {why}", certificate.display());
         let chain = read_certificates(&certificate)?;
-        check_name(&chain[0], Some(server)).map_err(cannot_use)?;
+        check_name(&chain[0]).map_err(cannot_use)?;
         let key = PrivateKeyDer::from_pem_file(&key)
             .map_err(|error| format!("can't read the key {}: {error}", key.display()))?;
         Self::new(authority, chain, key.into()).map_err(|error| cannot_use(explain(&error)))
@@ -158,7 +158,7 @@ impl Certificates {
     /// made.
     ///
     /// # Errors
-    /// If a file is missing or damaged, or if the certificate is that of another server.
+    /// If a file is missing or damaged, or if the certificate is not that of a server.
     pub fn load(folder: &Path, server: u16) -> Result<Self, String> {
         let configs = Configs::load(folder, server, read_authority(folder)?)?;
         let current = Current { configs, read_at: Instant::now(), error: None };
@@ -183,12 +183,9 @@ impl Certificates {
         current.configs.clone()
     }
 
-    /// Begins a connection to a server. It fails if another server answers. `None` stands for any.
-    pub(crate) fn connect(&self, server: Option<u16>) -> io::Result<Connection> {
-        let connection = ClientConnection::new(
-            self.configs(Duration::ZERO).to_servers,
-            server.map_or_else(any_name, name),
-        );
+    /// Begins a connection to a server. It fails unless a server of the cluster answers.
+    pub(crate) fn connect(&self) -> io::Result<Connection> {
+        let connection = ClientConnection::new(self.configs(Duration::ZERO).to_servers, any_name());
         connection.map(Connection::from).map_err(io::Error::other)
     }
 
@@ -284,10 +281,6 @@ fn server_config(
     builder.with_protocol_versions(versions).expect("ring has these versions")
 }
 
-fn name(server: u16) -> ServerName<'static> {
-    ServerName::try_from(server_name(server)).expect("the name is valid")
-}
-
 fn any_name() -> ServerName<'static> {
     ServerName::try_from(ANY_SERVER).expect("the name is valid")
 }
@@ -313,24 +306,16 @@ fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String
     Ok(certificates)
 }
 
-fn check_name(certificate: &CertificateDer<'_>, server: Option<u16>) -> Result<(), String> {
+fn check_name(certificate: &CertificateDer<'_>) -> Result<(), String> {
     ParsedCertificate::try_from(certificate)
-        .and_then(|certificate| {
-            verify_server_name(&certificate, &server.map_or_else(any_name, name))
-        })
+        .and_then(|certificate| verify_server_name(&certificate, &any_name()))
         .map_err(|error| explain(&error))
 }
 
-/// Checks that the other side has shown the certificate of this server.
-pub(crate) fn check_server(connection: &Connection, server: Option<u16>) -> Result<(), String> {
+/// Checks that the other side has shown the certificate of a server.
+pub(crate) fn check_server(connection: &Connection) -> Result<(), String> {
     let certificate = connection.peer_certificates().and_then(<[_]>::first);
-    let certificate = certificate.ok_or("it has shown no certificate")?;
-    check_name(certificate, server).map_err(|why| {
-        format!(
-            "it says that it is {}, but {why}",
-            server.map_or_else(|| "a new server".into(), |it| format!("server {}", it + 1))
-        )
-    })
+    check_name(certificate.ok_or("it has shown no certificate")?)
 }
 
 /// Explains an error to the people who run the servers.
@@ -343,9 +328,7 @@ pub(crate) fn explain(error: &Error) -> String {
         }
         Error::InvalidCertificate(
             Invalid::NotValidForName | Invalid::NotValidForNameContext { .. },
-        ) => "the certificate belongs to another server: each server needs the certificate that \
-              was made for its number, whatever the file's name"
-            .into(),
+        ) => format!("the certificate lacks the name {ANY_SERVER}, which all servers need"),
         Error::InconsistentKeys(_) => "the key doesn't belong to the certificate".into(),
         Error::AlertReceived(alert) => format!("the other side refuses our certificate: {alert:?}"),
         _ => error.to_string(),
@@ -363,7 +346,7 @@ mod tests {
             .with_protocol_versions(&[&TLS12])?
             .with_root_certificates(read_authority(folder).unwrap())
             .with_no_client_auth();
-        let mut client = ClientConnection::new(Arc::new(client), name(0))?;
+        let mut client = ClientConnection::new(Arc::new(client), any_name())?;
         while server.is_handshaking() {
             let mut bytes = Vec::new();
             client.write_tls(&mut bytes).unwrap();

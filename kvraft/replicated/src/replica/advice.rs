@@ -46,6 +46,7 @@ pub fn host(error: &HostError) -> ServerError {
                 format!("{error} with `replicated::rejoin`")
             }
             Some(Remedy::AddServer) => format!("{error} with `Admin::add`"),
+            Some(Remedy::AllowWeakerAccess) => format!("{error} with `allow_weaker_access`"),
             Some(Remedy::PrepareAgain) => {
                 format!(
                     "{error}, using `Admin::add`, `replicated::restore` or `replicated::rejoin`"
@@ -65,6 +66,7 @@ pub fn kind_of(error: &runtime::Error) -> Kind {
         Cause::UnknownFormat => Kind::Unreadable,
         Cause::Damaged => Kind::Damaged,
         Cause::Disk => Kind::Io,
+        Cause::Other if error.remedy() == Some(&Remedy::AllowWeakerAccess) => Kind::InvalidOption,
         Cause::Other if error.remedy().is_some() => Kind::WrongDirectory,
         Cause::Other => Kind::Other,
     }

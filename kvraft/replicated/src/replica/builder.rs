@@ -54,6 +54,7 @@ impl<M: Machine> Builder<M> {
             certificates: None,
             password: None,
             users: None,
+            allows_weaker_access: false,
             data: format!("replica-{id}").into(),
             has_machine: true,
             record: None,
@@ -111,8 +112,17 @@ impl<M: Machine> Builder<M> {
 
     /// Sets the password for `kvraft status`, `kvraft backup` and an [`Admin`](crate::Admin).
     /// Without one, they work for all users of the server's own host, and from no other.
+    ///
+    /// All servers need the same one, and prove it to each other. A rolling restart can change it.
     pub fn password(mut self, password: impl Into<String>) -> Self {
         self.options.password = Some(password.into());
+        self
+    }
+
+    /// Lets the server start without the password or the certificates that it last had. While this
+    /// is set, it also accepts servers that don't prove the password, as those of version 0.8.0.
+    pub fn allow_weaker_access(mut self) -> Self {
+        self.options.allows_weaker_access = true;
         self
     }
 

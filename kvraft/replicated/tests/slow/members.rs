@@ -21,7 +21,7 @@ fn a_server_is_replaced_and_its_successor_is_saved() {
     let moved = Replica::builder(2, &restored.peers).data(new.path(2)).start(Flags::default());
     assert!(moved.unwrap_err().to_string().contains("belongs to server 2"));
 
-    let second = new.start(2);
+    let second = new.builder(2).password("secret").start(Flags::default()).unwrap();
     let why = get(first.wait_for_status(|it| it.ended.clone())).unwrap_err();
     assert!(why.to_string().contains("has been removed"), "{why}");
     get(second.wait_for_status(|it| (it.members[0].id == 2).then_some(())));
@@ -34,6 +34,18 @@ fn a_server_is_replaced_and_its_successor_is_saved() {
     );
     replicated::restore(new.path(0), restored.path(1), Flags::default()).unwrap();
     assert_eq!(get(restored.start(1).call(Op::Count)), 3);
+}
+
+#[test]
+fn a_restart_without_the_password_must_be_allowed() {
+    let cluster = Cluster::new(1);
+    let server = cluster.builder(1).password("secret").start(Flags::default()).unwrap();
+    get(server.call(Op::Count));
+    drop(server);
+    let error = cluster.builder(1).start(Flags::default()).unwrap_err();
+    assert!(error.to_string().contains("with `allow_weaker_access`"), "{error}");
+    let server = cluster.builder(1).allow_weaker_access().start(Flags::default()).unwrap();
+    get(server.call(Op::Count));
 }
 
 /// A program that uses `Admin` has no flags, and may have no program `kvraft` either.

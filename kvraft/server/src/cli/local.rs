@@ -46,6 +46,9 @@ pub struct Local {
     data: PathBuf,
     #[command(flatten)]
     record: Record,
+    /// Start without `KVRAFT_PASSWORD`, although the servers last had it
+    #[arg(long)]
+    allow_weaker_access: bool,
 }
 
 struct Server {
@@ -92,7 +95,7 @@ pub fn run(arguments: &Local) -> Result<(), String> {
         let folder = arguments.data.join(number.to_string());
         let peers =
             if changed.is_some() { Vec::new() } else { groups[(number - 1) / group_size].to_vec() };
-        let process = start(number, &peers, &folder, arguments.record)?;
+        let process = start(number, &peers, &folder, arguments)?;
         servers.push(Server {
             number,
             address,
@@ -145,7 +148,7 @@ fn supervise(
     clusters.dedup();
     while stop.recv_timeout(Duration::from_millis(500)).is_err() {
         for server in servers.iter_mut() {
-            restart_if_killed(server, arguments.record)?;
+            restart_if_killed(server, arguments)?;
         }
         let all = folders::numbered(&arguments.data);
         for (number, address) in clusters.iter().filter_map(|it| changed_list(&all, *it)).flatten()
@@ -155,7 +158,7 @@ fn supervise(
             let is_known = servers.iter().any(|it| (it.number, it.id) == (number, id));
             // The user may have started it.
             if !is_known && is_free(&address) {
-                let process = start(number, &[], &folder, arguments.record)?;
+                let process = start(number, &[], &folder, arguments)?;
                 let server = Server {
                     number,
                     address,
@@ -256,7 +259,7 @@ fn start(
     number: usize,
     addresses: &[String],
     folder: &Path,
-    Record { record }: Record,
+    arguments: &Local,
 ) -> Result<Child, String> {
     let start = || {
         runtime::create_folder(folder)?;
@@ -279,7 +282,8 @@ fn start(
         server
             .arg("--data")
             .arg(folder)
-            .args(record.map(|limit| format!("--record={limit}")))
+            .args(arguments.record.record.map(|limit| format!("--record={limit}")))
+            .args(arguments.allow_weaker_access.then_some("--allow-weaker-access"))
             // When this process ends, even by a crash, the pipe closes and the server stops.
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -337,7 +341,7 @@ fn reason(server: &Server) -> String {
 
 /// Restarts a server that was killed by a signal, as a service manager would. If a server has
 /// exited by itself, only tells the user why.
-fn restart_if_killed(server: &mut Server, record: Record) -> Result<(), String> {
+fn restart_if_killed(server: &mut Server, arguments: &Local) -> Result<(), String> {
     let Ok(Some(status)) = server.process.try_wait() else { return Ok(()) };
     let number = server.number;
     if status.code().is_some() {
@@ -346,7 +350,7 @@ fn restart_if_killed(server: &mut Server, record: Record) -> Result<(), String> 
         }
         return Ok(());
     }
-    server.process = start(number, &server.peers, &server.folder, record)?;
+    server.process = start(number, &server.peers, &server.folder, arguments)?;
     let pid = server.process.id();
     let _ = print_line!("server {number} was killed, and started again as pid {pid}");
     Ok(())

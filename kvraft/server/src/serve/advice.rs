@@ -42,12 +42,15 @@ pub(crate) fn explain(error: &HostError) -> String {
 pub(super) fn explain_runtime(error: &runtime::Error) -> String {
     match error.remedy() {
         Some(Remedy::Rejoin(folder)) => {
-            format!("{error}: run 'kvraft rejoin {}'", folder.display())
+            let other =
+                "To need only a majority of the others, replace it with 'kvraft add' instead";
+            format!("{error}: run 'kvraft rejoin {}'. {other}", folder.display())
         }
         Some(Remedy::RejoinElsewhere) => {
             format!("{error} with 'kvraft rejoin': see 'kvraft rejoin --help'")
         }
         Some(Remedy::AddServer) => format!("{error} with 'kvraft add'. {NEEDS_MAJORITY}"),
+        Some(Remedy::AllowWeakerAccess) => format!("{error} with --allow-weaker-access"),
         Some(Remedy::PrepareAgain) => {
             format!("{error}, using 'kvraft add', 'kvraft restore' or 'kvraft rejoin'")
         }

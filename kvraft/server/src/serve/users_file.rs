@@ -1,6 +1,7 @@
 //! The file of `--users-file`, which a server reads again whenever it changes.
 
 use crate::spelling::{boolean, decode, invisible_mistake, warn_of_odd_password};
+use kvraft_host::UserLogins;
 use kvraft_redis::users::{CurrentUsers, DatabaseSet, Role, User, Users};
 use kvraft_store::DATABASES;
 use std::collections::BTreeMap;
@@ -29,6 +30,15 @@ pub fn watch(file: &Path) -> Result<Arc<CurrentUsers>, String> {
     let started = thread.spawn(move || follow(&file, contents, &current));
     started.map_err(|error| format!("can't start a thread: {error}"))?;
     Ok(users)
+}
+
+/// Returns what the rest of a server needs to know of its users.
+pub fn logins(users: &Arc<CurrentUsers>) -> UserLogins {
+    let (all, admins) = (Arc::clone(users), Arc::clone(users));
+    UserLogins {
+        check: Arc::new(move |password| all.get().log_in(None, password).is_some()),
+        admin_passwords: Arc::new(move || admins.get().admin_passwords()),
+    }
 }
 
 /// The bytes of the file, or why it can't be read.

@@ -2,6 +2,7 @@
 
 #![cfg(unix)]
 
+mod access;
 #[path = "../all/answers.rs"]
 #[allow(dead_code, reason = "the program `all` uses the rest")]
 mod answers;

@@ -42,6 +42,13 @@ fn likely_mistakes_are_named_and_still_work() {
 }
 
 #[test]
+fn a_misspelled_variable_does_not_leave_the_store_open() {
+    let machine = Machine::new();
+    let server = machine.start_after("export KVRAFT_PASWORD=secret", 1, &machine.address(1), &[]);
+    machine.expect_failure(1, server, "KVRAFT_PASWORD has no effect, so clients would need no");
+}
+
+#[test]
 fn a_password_file_can_come_from_powershell() {
     let machine = Machine::new();
     let text = "\u{feff}secret\r\n".encode_utf16().flat_map(u16::to_le_bytes);

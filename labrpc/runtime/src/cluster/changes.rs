@@ -4,8 +4,10 @@
 //! to the members of its latest list, and back to all servers that greet it. So one that was down
 //! learns of new members, and a removed one of its removal.
 
-use super::{Cluster, Hello, Membership, errors};
+use super::{Cluster, Hello, Membership, SUPERSEDED_FILE, errors};
+use crate::access::Verdict;
 use crate::error::Error;
+use crate::journal::replace_file;
 use crate::lookup::are_same_servers;
 use std::fs;
 
@@ -95,21 +97,43 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends a new cluster of one server, which has no entries yet, if an earlier one at its address
-    /// has grown:
+    /// Ends a new cluster of one server for good, if an earlier one at its address has grown:
     ///
     /// 1. The only founder starts while its disk isn't mounted, and founds another cluster.
     /// 2. It answers a write. The disk returns, and the write is lost.
-    pub fn check_not_founded_again(&self, hello: &Hello) -> Result<(), Error> {
-        if self.servers.len() == 1
-            && are_same_servers(&hello.servers, &self.servers)
-            && !self.standing.has_list
-            && hello.news.is_some()
+    ///
+    /// The other servers may be down in step 1, so this also holds once there is data. A restored
+    /// cluster was meant to begin anew.
+    pub fn check_not_founded_again(
+        &self,
+        hello: &Hello,
+        verdict: Verdict,
+        has_data: bool,
+    ) -> Result<(), Error> {
+        let is_single = self.servers.len() == 1 && !self.standing.has_list;
+        let is_of_earlier_cluster = hello.news.is_some()
             && hello.membership.id() != self.id()
-        {
-            // If the file stays, the next start ends here again.
+            && are_same_servers(&hello.servers, &self.servers);
+        if !is_single || !is_of_earlier_cluster || self.restored.is_some() {
+            return Ok(());
+        }
+        if has_data && !self.trusts(hello, verdict) {
+            return Ok(());
+        }
+        // If these fail, the next greeting ends the server again.
+        let _ = replace_file(&self.folder().join(SUPERSEDED_FILE), "");
+        if !has_data {
             let _ = fs::remove_file(&self.file);
-            return Err(self.needs_add(hello));
+        }
+        Err(errors::superseded(&self.folder().join(SUPERSEDED_FILE)))
+    }
+
+    /// Refuses a folder in which [the above](Self::check_not_founded_again) has happened, unless
+    /// the files of the earlier cluster are back.
+    pub(super) fn check_not_superseded(&self) -> Result<(), Error> {
+        let file = self.folder().join(SUPERSEDED_FILE);
+        if !self.standing.has_list && file.exists() {
+            return Err(errors::superseded(&file));
         }
         Ok(())
     }

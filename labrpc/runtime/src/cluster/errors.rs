@@ -3,6 +3,7 @@
 //! `has_list` says whether the membership has ever changed. From then on, a server can't rejoin
 //! with a new directory, but must be replaced.
 
+use crate::access::Login;
 use crate::error::{Cause, Error, Remedy};
 use crate::journal::{Journal, JournalError};
 use std::path::Path;
@@ -86,6 +87,18 @@ pub(super) fn not_added(folder: &Path) -> Error {
     Error::with_remedy(text, Remedy::AddServer)
 }
 
+/// A single server has begun with an empty data directory, but its cluster had grown.
+pub(super) fn superseded(file: &Path) -> Error {
+    let text = format!(
+        "the cluster exists already and has changed its servers, but this server has begun a new \
+         one. If its disk isn't mounted or its data directory was moved, put it back. If the \
+         earlier cluster is obsolete, stop its servers, and delete {}. Otherwise, the server must \
+         be added again: empty the data directory, and prepare it",
+        file.display()
+    );
+    Error::with_remedy(text, Remedy::AddServer)
+}
+
 pub(super) fn old_copy(folder: &Path) -> Error {
     let text = format!(
         "{} is an old copy, which lacks what this server had acknowledged. Delete it, and replace \
@@ -105,6 +118,23 @@ pub(super) fn other_servers(file: &Path, founders: &[String], given: &[String]) 
         given.join(" ")
     );
     Error::with_remedy(text, Remedy::AddServer)
+}
+
+/// `change` says what the server had at its last start, and what it has now.
+pub(super) fn weaker_than_before(folder: &Path, change: &str) -> Error {
+    weaker(&format!("the server of {} last ran with {change}", folder.display()))
+}
+
+pub(super) fn weaker_than_peer(own: Login, peer: u16, theirs: Login) -> Error {
+    weaker(&format!("this server has {own}, but server {} has {theirs}", peer + 1))
+}
+
+fn weaker(problem: &str) -> Error {
+    let text = format!(
+        "{problem}. That would open the cluster's data to more clients. Start it with the missing \
+         option, or allow the change"
+    );
+    Error::with_remedy(text, Remedy::AllowWeakerAccess)
 }
 
 pub(super) fn not_ready(file: &Path) -> Error {

@@ -1,6 +1,7 @@
 //! How a server introduces itself to another.
 
 use super::{Membership, News};
+use crate::access::Login;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
@@ -35,14 +36,41 @@ pub(crate) struct Details {
     pub connection: u64,
     /// Where the sender accepts other servers. Only the log uses it.
     pub listen: Option<SocketAddr>,
-    /// The checksum of the sender's password for clients.
+    /// The checksum of the sender's password for clients, which version 0.8.0 compares.
     pub password: Option<u32>,
     /// The voters in the sender's latest membership. Empty if that has never changed.
     pub voters: Vec<u16>,
     /// The added servers whose folders the sender refuses.
     pub old_copies: Vec<u16>,
-    /// Whether `password` is left out, because the sender doesn't know the receiver as a member.
+    /// Whether `password` is left out, because the receiver may be a stranger.
     pub hides_password: bool,
+    /// `None` if the sender's program is of version 0.8.0 or earlier.
+    #[serde(skip)]
+    pub offer: Option<Offer>,
+}
+
+/// What a server says of its passwords.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Offer {
+    pub login: Login,
+    /// Whether it can give a proof, and waits for the receiver's.
+    pub has_keys: bool,
+}
+
+impl Hello {
+    pub fn offer(&self) -> Option<Offer> {
+        self.details.as_ref()?.offer
+    }
+
+    /// Returns how the sender's clients log in, if it says so.
+    pub fn login(&self) -> Option<Login> {
+        let details = self.details.as_ref()?;
+        match details.offer {
+            Some(offer) => Some(offer.login),
+            None if details.hides_password => None,
+            None => Some(Login::of_checksum(details.password)),
+        }
+    }
 }
 
 impl Details {

@@ -1,6 +1,7 @@
 //! The file `cluster`.
 
 use super::{FILE, Membership};
+use crate::access::Record;
 use crate::encodings::LISTED;
 use crate::error::{Cause, Error};
 use crate::journal::{read_untouched, replace_file};
@@ -22,6 +23,7 @@ pub struct Identity {
     pub(super) folders: Vec<u32>,
     /// The added servers whose folders this server refuses.
     pub(super) old_copies: BTreeSet<u16>,
+    pub(super) access: Record,
 }
 
 /// What changes of the list of servers mean for a folder.
@@ -50,6 +52,7 @@ impl Identity {
             standing: Standing::default(),
             membership: Membership::None,
             old_copies: BTreeSet::new(),
+            access: Record::default(),
         }
     }
 
@@ -139,7 +142,7 @@ impl Identity {
             let all: Vec<_> = contacts.iter().map(|(id, at)| format!("{}={at}", id + 1)).collect();
             text = format!("{text}contacts {}\n", all.join(" "));
         }
-        text
+        text + &self.access.text()
     }
 
     pub(super) fn parse(text: &str) -> Result<Self, String> {
@@ -181,7 +184,10 @@ impl Identity {
         let old_copies = refused.map(parse_number).collect::<Option<_>>();
         let old_copies = old_copies
             .ok_or("the file is damaged: the line 'refused …' needs numbers of servers")?;
-        Ok(Self { me, founders, standing, membership, folders, old_copies })
+        let [access, keys] = ["access", "secret-keys"].map(|it| field(it).unwrap_or_default());
+        let access = Record::parse(access, keys)
+            .ok_or("the file is damaged: the line 'access …' or 'secret-keys …' is invalid")?;
+        Ok(Self { me, founders, standing, membership, folders, old_copies, access })
     }
 }
 

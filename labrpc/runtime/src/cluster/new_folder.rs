@@ -14,7 +14,8 @@
 //! 2. `restore` takes that for an interrupted attempt, and writes a backup there.
 //! 3. `add` writes the identity. The new member begins with the state of another cluster.
 
-use super::{FILE, Identity, REJOINING_FILE, RESTORED_FILE, errors, restored, restored_id};
+use super::{FILE, Identity, REJOINING_FILE, RESTORED_FILE, SUPERSEDED_FILE};
+use super::{errors, restored, restored_id};
 use crate::error::Error;
 use crate::folder_lock::FolderLock;
 use crate::journal::{create_folder, is_journal_file, is_unused_file, lock_folder};
@@ -192,7 +193,7 @@ fn first_needed_file(folder: &Path) -> io::Result<Option<PathBuf>> {
     for path in contents(folder)? {
         let is_left = was_interrupted && (is_journal_file(&path) || is_one_of(&path, &NAMES))
             || was_started && is_one_of(&path, &["log", "machine", "machine.new"])
-            || path.ends_with("cluster.new");
+            || is_one_of(&path, &["cluster.new", SUPERSEDED_FILE, "superseded.new"]);
         if !is_left && !is_unused_file(&path)? {
             return Ok(Some(path));
         }

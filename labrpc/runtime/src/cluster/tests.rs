@@ -1,3 +1,5 @@
+mod passwords;
+
 use super::*;
 use crate::error::Remedy;
 use crate::journal::power_cuts::{Recorded, Recorder, new_folder};
@@ -169,38 +171,6 @@ fn an_old_copy_of_an_added_server_is_refused_after_a_restart() {
     a.check(&successor.hello(0)).unwrap();
     let [old, first] = [&old_folder, &folders[0]].map(|it| Identity::read(it.path()).unwrap());
     assert!(old.is_outdated(&first) && !first.is_outdated(&old));
-}
-
-#[test]
-fn only_a_new_server_needs_the_password_of_the_others() {
-    let (_folders, [mut a, mut b, _]) = complete_cluster();
-    let ((_folder, mut learner), empty) = (added(&a, 3), prepared());
-    let mut rejoining = load(&empty, 2);
-    // Both sides must agree, or one would send data to the other.
-    let agree = |one: &Cluster, other: &Cluster| {
-        let result = one.check_password(&other.hello(one.me));
-        assert_eq!(result, other.check_password(&one.hello(other.me)));
-        result
-    };
-    a.set_password(Some("right"));
-    for (password, why) in [(None, "has no password"), (Some("wrong"), "different passwords")] {
-        for new in [&mut learner, &mut rejoining] {
-            new.set_password(Some("right"));
-            agree(&a, new).unwrap();
-            new.set_password(password);
-            assert!(agree(&a, new).unwrap_err().contains(why));
-        }
-        b.set_password(password);
-        agree(&a, &b).unwrap();
-    }
-    // It is enough if one side knows of the promotion, or of the removal.
-    learner.voters = vec![0, 1, 3];
-    agree(&a, &learner).unwrap();
-    a.voters = std::mem::take(&mut learner.voters);
-    agree(&a, &learner).unwrap();
-    a.voters.clear();
-    a.roster = Roster { committed: vec![0, 1, 2], highest: Some(3), ..Roster::default() };
-    agree(&a, &learner).unwrap();
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! How a node accepts other servers, and handles what they send.
 
 mod claims;
+mod passwords;
 mod recent;
 
 pub(super) use recent::RecentWarnings;
 
-use super::{Node, Running, is_empty, tokens};
+use super::{Running, is_empty, tokens};
 use crate::clients::{Frontend, Phase};
 use crate::cluster::{Hello, Roster};
 use crate::error::Error;
@@ -20,15 +21,6 @@ use std::io::ErrorKind;
 
 /// The log target, by which users filter.
 pub(super) const LOG: &str = "runtime::node";
-
-impl Node {
-    /// Tells the node which password its frontend asks of clients. A server that rejoins or was
-    /// added stays out of the cluster while the others have another password. By default, there is
-    /// none.
-    pub fn compare_password(&mut self, password: Option<&str>) {
-        self.cluster.set_password(password);
-    }
-}
 
 impl<P, F, B> Running<P, F, B>
 where
@@ -101,18 +93,17 @@ where
                         Ok(hello) => hello,
                         Err(why) => return Ok(Some(why)),
                     };
-                    if let Err(why) = self.check_hello(number, &hello) {
-                        if is_empty(&self.state.journal) {
-                            self.cluster.check_not_founded_again(&hello)?;
-                        }
-                        self.greet_if_removed(number, &hello);
+                    if let Some(why) = self.on_introduction(number, hello)? {
                         return Ok(Some(why));
                     }
-                    let is_repeated = from == Some(NodeId::new(hello.from));
-                    if !is_repeated && !self.peers.has_confirmed(&hello, self.state.clock.now()) {
-                        self.hold_claim(number, hello);
-                    } else if let Some(why) = self.accept_hello(number, &hello)? {
-                        return Ok(Some(why));
+                }
+                (Ok(Some((Kind::Proof, content))), _) => {
+                    let refusal = match labgob::decode(content) {
+                        Ok(proof) => self.on_proof(number, &proof)?,
+                        Err(error) => Some(format!("an invalid proof: {error}")),
+                    };
+                    if refusal.is_some() {
+                        return Ok(refusal);
                     }
                 }
                 (Ok(Some((kind, _))), _) => {
@@ -123,14 +114,47 @@ where
         }
     }
 
+    /// Handles a hello that has just arrived. Returns the reason if the connection must be refused.
+    fn on_introduction(&mut self, number: usize, hello: Hello) -> Result<Option<String>, Error> {
+        let incoming = &mut self.incoming[number];
+        let can_prove = hello.offer().is_some_and(|it| it.has_keys);
+        if can_prove && !self.cluster.guard.record.keys.is_empty() && incoming.sender().is_none() {
+            return Ok(incoming.await_proof(hello, &self.options.names).err());
+        }
+        self.handle_hello(number, hello)
+    }
+
+    /// Handles a hello whose sender has proved all that it can.
+    fn handle_hello(&mut self, number: usize, hello: Hello) -> Result<Option<String>, Error> {
+        let verdict = self.incoming[number].verdict;
+        let has_data = !is_empty(&self.state.journal);
+        self.cluster.check_not_founded_again(&hello, verdict, has_data)?;
+        // Before the confirmation, or the sender would take the commands of this server's clients.
+        self.cluster.check_not_weaker(&hello)?;
+        if let Err(why) = self.check_hello(number, &hello) {
+            self.greet_if_removed(number, &hello);
+            return Ok(Some(why));
+        }
+        let is_repeated =
+            self.incoming[number].hello.as_ref().is_some_and(|it| it.from == hello.from);
+        if is_repeated || self.peers.has_confirmed(&hello, self.state.clock.now()) {
+            return self.accept_hello(number, &hello);
+        }
+        self.hold_claim(number, hello);
+        Ok(None)
+    }
+
     /// Answers an introduction, and returns why it is refused, whichever process has sent it.
     fn check_hello(&mut self, number: usize, hello: &Hello) -> Result<(), String> {
         self.incoming[number].check_hello(hello, self.options.me, &self.options.names)?;
+        let verdict = self.incoming[number].verdict;
         // Also before a refusal: an old copy must believe this server's hello, which ends it.
-        self.answer_hello(number, hello);
+        if self.cluster.trusts(hello, verdict) {
+            self.answer_hello(number, hello);
+        }
         self.check_newest(number, hello)?;
         self.cluster.check_sender(hello)?;
-        self.cluster.check_password(hello)
+        self.cluster.check_password(hello, verdict)
     }
 
     /// Connects to a removed server that has greeted this server's predecessor. It may reach no
@@ -143,7 +167,7 @@ where
         let is_for_predecessor = hello.to != self.options.me;
         if is_for_predecessor
             && self.cluster.has_removed_sender(hello)
-            && self.incoming[number].stream.check_server(None).is_ok()
+            && self.incoming[number].stream.check_server().is_ok()
         {
             self.peers.on_alive(hello);
             // At once, because a stranger without a connection is forgotten after this turn.
@@ -169,7 +193,9 @@ where
             self.on_reconnected(hello.from.into());
         }
         self.incoming[number].accept(hello.clone());
-        if let Some(difference) = self.cluster.password_difference(hello) {
+        if let Some(difference) =
+            self.cluster.password_difference(hello, self.incoming[number].verdict)
+        {
             self.warn_once(&format!(
                 "{difference}. Unless you are changing the password, give all servers the same one"
             ));
@@ -198,7 +224,6 @@ where
         if !was_removed {
             self.tell_of_removal();
         }
-        self.peers.has_list |= hello.news.is_some();
         self.peers.on_alive(hello);
         let rng = &mut self.state.rng;
         if self.cluster.on_hello(hello.from, hello.membership, || rng.next_u64())? {
@@ -233,7 +258,6 @@ where
     pub(super) fn follow_roster(&mut self, new: Option<Roster>) {
         if let Some(roster) = new {
             self.peers.set_members(roster.members.clone());
-            self.peers.has_list = true;
             self.cluster.roster = roster;
             if let Some(process) = &self.process
                 && let Some(extension) = self.frontend.extension()

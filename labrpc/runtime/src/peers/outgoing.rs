@@ -1,5 +1,7 @@
 //! The connection that a server opens to one other server.
 
+use super::proofs::Proofs;
+use crate::access::Guard;
 use crate::frame::{FrameReader, Held, Kind, Messages};
 use crate::keepalive::SharedStream;
 use crate::lookup::{Lookups, NO_ANSWER_YET, choose};
@@ -38,9 +40,8 @@ pub(super) struct Outgoing {
     /// The latest answer from the server's address. It outlives its connection, because a server
     /// that refuses this one must still be able to say why.
     pub confirmation: Option<Confirmation>,
-    /// Until then, the server may show any certificate, because a claim in its name says that the
-    /// membership has changed.
-    pub any_certificate_until: Instant,
+    /// Those of the present connection.
+    pub proofs: Proofs,
 }
 
 /// Another server's statement which connection to this server is its own.
@@ -85,7 +86,7 @@ impl Outgoing {
             has_dropped: false,
             id: 0,
             confirmation: None,
-            any_certificate_until: Instant::ZERO,
+            proofs: Proofs::default(),
         }
     }
 
@@ -104,11 +105,12 @@ impl Outgoing {
         })
     }
 
-    /// Reads from the open connection. The other side sends only confirmations there, and the
-    /// reason why it closes the connection.
-    pub fn read_replies(&mut self, now: Instant) -> Result<(), String> {
+    /// Reads from the open connection. The other side sends only confirmations and proofs there,
+    /// and the reason why it closes the connection.
+    pub fn read_replies(&mut self, now: Instant, guard: &Guard) -> Result<(), String> {
         let State::Open { stream, replies, .. } = &mut self.state else { return Ok(()) };
         let mut stream = stream.lock();
+        let invalid = |error| format!("its answer is invalid: {error}");
         let mut buffer = [0; 4096];
         while let Some(length) = stream.read(&mut buffer).map_err(|error| error.to_string())? {
             if length == 0 {
@@ -116,13 +118,25 @@ impl Outgoing {
             }
             replies.receive(&buffer[..length]);
             while let Some((kind, content)) = replies.next_frame()? {
-                if kind == Kind::Refusal {
-                    return Err(format!("it refuses: {}", String::from_utf8_lossy(content)));
-                }
-                if kind == Kind::Hello
-                    && let Ok((connection, _later_fields)) = labgob::decode_prefix(content)
-                {
-                    self.confirmation = Some(Confirmation { connection, at: now });
+                match kind {
+                    Kind::Refusal => {
+                        return Err(format!("it refuses: {}", String::from_utf8_lossy(content)));
+                    }
+                    Kind::Challenge => {
+                        self.proofs.on_challenge(labgob::decode(content).map_err(invalid)?)?;
+                        stream.queue(&self.proofs.frame(&guard.record.keys));
+                    }
+                    Kind::Proof => {
+                        self.proofs.on_proof(labgob::decode(content).map_err(invalid)?, guard)?;
+                    }
+                    Kind::Hello => {
+                        // A proof comes before the first confirmation, or never.
+                        self.proofs.end_wait(guard)?;
+                        if let Ok((connection, _later_fields)) = labgob::decode_prefix(content) {
+                            self.confirmation = Some(Confirmation { connection, at: now });
+                        }
+                    }
+                    Kind::Message | Kind::Part | Kind::LastPart => {}
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! Two processes say that they are the second server. The test plays both.
 
-use super::{Servers, accept, certificates, connect, encrypt, hello, is_open, refusal};
+use super::{Servers, accept, connect, hello, is_open};
 use crate::Certificates;
 use crate::cluster::{Details, Hello, Membership, News};
 use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};
@@ -18,7 +18,7 @@ fn claim(servers: &Servers, id: Option<u64>, membership: Membership) -> TcpStrea
     send(hello, servers.connect())
 }
 
-fn send<C: Write>(hello: Hello, mut connection: C) -> C {
+pub fn send<C: Write>(hello: Hello, mut connection: C) -> C {
     let mut bytes = PREAMBLE.to_vec();
     write_frame(Kind::Hello, &mut bytes, |bytes| hello.encode_into(bytes));
     connection.write_all(&bytes).unwrap();
@@ -75,7 +75,7 @@ pub fn accept_encrypted(
 }
 
 /// Waits for the reason why the server closes a connection.
-fn final_refusal(mut socket: TcpStream) -> String {
+pub fn final_refusal(mut socket: TcpStream) -> String {
     let mut bytes = Vec::new();
     socket.read_to_end(&mut bytes).unwrap();
     let mut frames = FrameReader::default();
@@ -150,19 +150,6 @@ fn only_members_get_the_checksum_of_the_password() {
     let _claim = send(added, servers.connect());
     assert!(hides_password(&stranger));
     assert!(!hides_password(&servers.occupy(1)));
-}
-
-#[test]
-#[ignore = "long"]
-fn a_refused_claim_does_not_loosen_the_check_of_certificates() {
-    let folder = certificates(3);
-    let servers = Servers::start(1, 3, Some(folder.path()));
-    let (news, details) = (Some(News::HasList), Some(Details::default()));
-    let hello = Hello { news, details, ..hello(&servers.addresses, 1, CLUSTER) };
-    let why = refusal(send(hello, encrypt(&folder, 2, servers.connect())));
-    assert!(why.contains("doesn't confirm"), "{why}");
-    let error = accept_encrypted(&servers.occupy(1), &folder, 2).map(drop).unwrap_err();
-    assert!(error.to_string().contains("BadCertificate"), "{error}");
 }
 
 /// The machine has forgotten its connections, and resets one only when something arrives.

@@ -149,7 +149,15 @@ mod tests {
         Identity::added(1, founders, 3, "127.0.0.1:17004".into()).write(&added).unwrap();
         let start = |groups, port| {
             let (data, record) = (data.path().into(), Record { record: None });
-            list_to_start(&Local { groups, whole: false, servers: 3, port, data, record })
+            list_to_start(&Local {
+                groups,
+                whole: false,
+                servers: 3,
+                port,
+                data,
+                record,
+                allow_weaker_access: false,
+            })
         };
         assert_eq!(start(1, 7001), Ok(Some(vec![(4, "127.0.0.1:7004".into())])));
         assert!(start(2, 7001).unwrap_err().contains("--groups"));

@@ -39,7 +39,7 @@ where
     pub(super) fn hold_claim(&mut self, number: usize, hello: Hello) {
         // The address in a committed membership never changes, whatever a copy says.
         let is_address_known = self.cluster.roster.committed.contains(&hello.from);
-        self.peers.on_claim(&hello, is_address_known, self.incoming[number].expiry());
+        self.peers.on_claim(&hello, is_address_known);
         // After a power cut, the connection to the server still looks open. Only a write breaks it.
         self.peers.say_hello(hello.from.into(), &self.cluster);
         self.incoming[number].hold(hello);
@@ -57,6 +57,7 @@ where
     /// Confirms this server's new connections, decides on claims, and closes the connections
     /// without a hello. Call this after reading, because hellos may arrive during a sync.
     pub(in crate::node) fn settle_introductions(&mut self) -> Result<(), Error> {
+        self.maybe_review_access();
         for (server, id) in self.peers.take_new_connections() {
             for (_, incoming) in &mut self.incoming {
                 if incoming.sender().is_some_and(|it| it.from == server && it.details.is_some()) {
