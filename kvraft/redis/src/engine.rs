@@ -18,6 +18,8 @@ pub(crate) struct Engine {
     pub clock: Clock,
     /// The run that is interrupted at this moment.
     pub long_run: Cell<Option<LongRun>>,
+    /// How many runs have been killed.
+    pub kills: Cell<u64>,
     /// How long [slow work](Self::timed) has taken since the runtime last took the output.
     spent: Cell<Duration>,
     must_yield: Cell<bool>,

@@ -2,21 +2,37 @@
 //!
 //! That server reads neither messages nor links, but it answers new clients. So this server
 //! connects as the user who has sent the command, and the busy server checks that user's rights.
+//!
+//! Any program may listen at a server's address, so the user's password isn't sent. This server
+//! asks for a challenge, and then sends its [`proof`]. That is good for one kill, and nothing else.
 
 use super::Hub;
 use super::operations::Router;
 use crate::errors::NOT_BUSY;
 use crate::mailbox::{Blocker, SharedMailbox};
 use crate::users::User;
+use hmac_sha256::HMAC;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::{ClusterView, Server};
-use kvraft_resp::{ErrorReply, Writer, WriterExt};
+use kvraft_resp::{ErrorReply, Writer};
 use kvraft_store::Store;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The form of `SCRIPT KILL` that isn't passed on. Only a server in a long script knows it. Any
 /// other server, of any version, answers with [`ErrorReply::WrongArity`].
 pub const KILL_HERE: [&str; 3] = ["script", "kill", "here"];
+
+/// Asks a server in a long script for a challenge, without a login. Any other server refuses it.
+pub const ASK_CHALLENGE: [&str; 3] = ["script", "kill", "challenge"];
+
+/// The answer to [`ASK_CHALLENGE`] is a status that begins with this.
+pub const CHALLENGE: &str = "challenge ";
+
+/// Returns what follows the user's name after [`KILL_HERE`], in place of a login.
+pub fn proof(password: &str, challenge: &str) -> [u8; 32] {
+    HMAC::mac(format!("SCRIPT KILL {challenge}"), password)
+}
 
 /// The clients of one user share a kill, which bounds the number of connections.
 struct Kill {
@@ -25,35 +41,60 @@ struct Kill {
     clients: Vec<SharedMailbox>,
     /// How many replies are missing. `None` until the servers are asked.
     missing: Option<usize>,
+    /// The servers that have got a proof.
+    challengers: BTreeSet<String>,
     result: Result<(), String>,
 }
 
 impl Kill {
-    fn on_reply(&mut self, address: &str, reply: Result<String, String>) {
+    /// Returns the next request for the same server, if there is one.
+    fn on_reply(&mut self, address: &str, reply: Result<String, String>) -> Option<Vec<u8>> {
+        if let Ok(line) = &reply
+            && let Some(challenge) =
+                line.strip_prefix('+').and_then(|it| it.strip_prefix(CHALLENGE))
+            && let Some(password) = self.user.passwords.first()
+            && self.challengers.insert(address.into())
+        {
+            let proof = proof(password, challenge);
+            let login = [self.user.name.as_bytes(), &proof];
+            return Some(request(&[&KILL_HERE.map(str::as_bytes)[..], &login].concat()));
+        }
         self.missing = self.missing.map(|count| count.saturating_sub(1));
         match reply {
             _ if self.result.is_ok() => {}
             Ok(line) if line == "+OK" => self.result = Ok(()),
             Ok(line) if line.strip_prefix('-') == Some(NOT_BUSY) => {}
-            Ok(line) if ErrorReply::parse_line(&line) == Some(ErrorReply::WrongArity) => {}
+            Ok(line) if is_not_busy(ErrorReply::parse_line(&line)) => {}
             Ok(line) if ErrorReply::parse_line(&line).is_some_and(ErrorReply::is_denied) => {
                 self.result = Err(line[1..].into());
             }
             Ok(why) | Err(why) => {
                 self.result = Err(format!(
-                    "ERR can't tell whether {address} runs a script ({why}): see 'kvraft status'"
+                    "ERR can't tell whether {address} runs a script ({why}): see 'kvraft status', and \
+                     send SCRIPT KILL to the busy server"
                 ));
             }
         }
+        None
     }
 
-    fn request(&self) -> Vec<u8> {
-        let mut writer = Writer::default();
-        let password = self.user.passwords.first().map_or("", String::as_str);
-        writer.bulks(&["auth", &self.user.name, password]);
-        writer.bulks(&KILL_HERE);
-        writer.output
+    fn first_request(&self) -> Vec<u8> {
+        let words = if self.user.passwords.is_empty() { KILL_HERE } else { ASK_CHALLENGE };
+        request(&words.map(str::as_bytes))
     }
+}
+
+fn is_not_busy(error: Option<ErrorReply>) -> bool {
+    error.is_some_and(|it| it == ErrorReply::WrongArity || it.needs_login())
+}
+
+fn request(words: &[&[u8]]) -> Vec<u8> {
+    let mut writer = Writer::default();
+    writer.array(words.len());
+    for word in words {
+        writer.bulk(word);
+    }
+    writer.output
 }
 
 #[derive(Default)]
@@ -86,7 +127,8 @@ impl Hub {
         }
         *last_id += 1;
         let result = Err(NOT_BUSY.into());
-        all.push(Kill { id: *last_id, user, clients: vec![client], missing: None, result });
+        let (clients, challengers) = (vec![client], BTreeSet::new());
+        all.push(Kill { id: *last_id, user, clients, missing: None, challengers, result });
     }
 
     /// Asks the other servers, and answers the clients whose kills are over.
@@ -102,8 +144,10 @@ impl Hub {
             return;
         }
         while let Some((id, address, reply)) = router.next_user_reply() {
-            if let Some(kill) = kills.iter_mut().find(|it| it.id == id) {
-                kill.on_reply(&address, reply);
+            if let Some(kill) = kills.iter_mut().find(|it| it.id == id)
+                && let Some(request) = kill.on_reply(&address, reply)
+            {
+                router.ask_as_user(cx.now, id, address, request);
             }
         }
         for kill in kills.iter_mut().filter(|it| it.missing.is_none()) {
@@ -111,7 +155,7 @@ impl Hub {
             let addresses = possible_leaders(server.server().service().service(), cluster);
             kill.missing = Some(addresses.len());
             for address in addresses {
-                router.ask_as_user(cx.now, kill.id, address, kill.request());
+                router.ask_as_user(cx.now, kill.id, address, kill.first_request());
             }
         }
         for kill in kills.extract_if(.., |it| it.result.is_ok() || it.missing == Some(0)) {

@@ -6,14 +6,19 @@ use crate::connection::Connection;
 use crate::draft::host::LongRun;
 use crate::draft::words::is;
 use crate::errors::NOT_BUSY;
-use crate::hub::script_kills::KILL_HERE;
+use crate::failed_logins::Guess;
+use crate::hub::script_kills::{ASK_CHALLENGE, CHALLENGE, KILL_HERE, proof};
 use crate::users::Right;
-use kvraft_host::NodeInfo;
+use kvraft_host::{NodeInfo, is_equal};
 use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser, is_between_commands};
 use kvraft_store::MAX_COMMAND;
 
 fn has_words(arguments: Arguments<'_>, words: &[&str]) -> bool {
-    arguments.len() == words.len() && arguments.from(0).zip(words).all(|(it, word)| is(it, word))
+    arguments.len() == words.len() && begins_with(arguments, words)
+}
+
+fn begins_with(arguments: Arguments<'_>, words: &[&str]) -> bool {
+    arguments.from(0).zip(words).all(|(it, word)| is(it, word))
 }
 
 impl Connection {
@@ -41,7 +46,14 @@ impl Connection {
             && let Ok(Parsed::Command(arguments)) = parser.peek(self.user.is_some(), MAX_COMMAND)
         {
             if has_words(arguments, &["script", "kill"]) || has_words(arguments, &KILL_HERE) {
-                self.kill_own_script(script);
+                match self.user.clone() {
+                    Some(user) => self.kill_own_script(script, &user.name),
+                    None => self.writer.error(ErrorReply::NoLogin.text()),
+                }
+            } else if has_words(arguments, &ASK_CHALLENGE) {
+                self.writer.status(&format!("{CHALLENGE}{}", self.kill_challenge()));
+            } else if arguments.len() == 5 && begins_with(arguments, &KILL_HERE) {
+                self.kill_with_proof(script, &arguments[3], &arguments[4]);
             } else if has_words(arguments, &["info", "script"]) && self.user.is_some() {
                 self.writer.text(&format!("# Script\r\nlong_script:{script}\r\n"));
             } else if !self.is_handshake(arguments, node) {
@@ -72,11 +84,7 @@ impl Connection {
     fn is_handshake(&self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> bool {
         let second = arguments.get(1).unwrap_or_default();
         match arguments[0].to_ascii_lowercase().as_slice() {
-            b"auth" | b"hello" => {
-                let address = self.client().address.map(|it| it.ip());
-                let failed_logins = self.shared.failed_logins.borrow();
-                failed_logins.delayed_until(address, self.shared.now()).is_none()
-            }
+            b"auth" | b"hello" => !self.is_login_throttled(),
             b"client" => !is(second, "list") && !is(second, "kill"),
             b"select" => second == b"0" || self.has_databases(node),
             b"command" | b"sentinel" => true,
@@ -84,10 +92,36 @@ impl Connection {
         }
     }
 
-    fn kill_own_script(&mut self, script: LongRun) {
-        let Some(name) = self.user.as_ref().map(|user| &user.name) else {
-            return self.writer.error(ErrorReply::NoLogin.text());
-        };
+    fn is_login_throttled(&self) -> bool {
+        let address = self.client().address.map(|it| it.ip());
+        self.shared.failed_logins.borrow().delayed_until(address, self.shared.now()).is_some()
+    }
+
+    /// Returns a text that is new after each start and each kill.
+    fn kill_challenge(&self) -> String {
+        format!("{}-{}", self.shared.run_id, self.engine().kills.get())
+    }
+
+    /// Kills the script for a user of another server. A wrong proof counts as a failed login.
+    fn kill_with_proof(&mut self, script: LongRun, name: &[u8], given: &[u8]) {
+        if self.is_login_throttled() {
+            return self.writer.error("ERR too many logins from this address have failed");
+        }
+        let challenge = self.kill_challenge();
+        let user = self.shared.users.get().named(name);
+        if let Some(user) = &user
+            && user.passwords.iter().any(|it| is_equal(&proof(it, &challenge), given))
+        {
+            return self.kill_own_script(script, &user.name);
+        }
+        let (address, now) = (self.client().address.map(|it| it.ip()), self.shared.now());
+        let known = user.as_ref().map(|user| user.name.as_str());
+        let guess = Guess::of((Some(name), given));
+        self.shared.failed_logins.borrow_mut().add(address, known, guess, now);
+        self.writer.error(ErrorReply::WrongPassword.text());
+    }
+
+    fn kill_own_script(&mut self, script: LongRun, name: &str) {
         if !script.has_script() {
             return self.writer.error(NOT_BUSY);
         }
@@ -102,6 +136,7 @@ impl Connection {
             return self.writer.error(&ErrorReply::Denied.with(&[&why]));
         }
         if !script.is_killed {
+            self.engine().kills.set(self.engine().kills.get() + 1);
             let from = self.client().address.map(|it| format!(" from {it}")).unwrap_or_default();
             log::warn!("{script}, and user {name}{from} has killed it. It has changed nothing");
         }

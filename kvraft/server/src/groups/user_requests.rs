@@ -1,4 +1,4 @@
-//! Connections on which a server sends another server a user's login, and one command.
+//! Connections on which a server sends another server one command of a user.
 
 use kvraft_host::Sockets;
 use labrpc::Instant;
@@ -8,7 +8,7 @@ use std::time::Duration;
 /// How long the other server may take. It reads nothing in the first second of a script.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
-/// How many bytes of the two replies are kept.
+/// How many bytes of the reply are kept.
 const MAX_INPUT: usize = 1 << 10;
 
 struct Request {
@@ -20,10 +20,10 @@ struct Request {
 }
 
 impl Request {
-    /// Returns the error of the login, or else the reply to the command. `None` while it may come.
+    /// Returns the reply to the command. `None` while it may come.
     fn result(&self, now: Instant) -> Option<Result<String, String>> {
         let text = String::from_utf8_lossy(&self.input);
-        match text.strip_prefix("+OK\r\n").unwrap_or(&text).split_once("\r\n") {
+        match text.split_once("\r\n") {
             Some((line, _)) => Some(Ok(line.into())),
             None if now >= self.deadline => Some(Err("it doesn't answer".into())),
             None => self.failure.clone().map(Err),

@@ -6,6 +6,8 @@ use crate::machine::{
 };
 use crate::thaws::signal;
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpListener;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
@@ -130,6 +132,43 @@ fn only_writers_of_its_database_kill_a_script_at_any_server_with_tls() {
         assert_eq!([client.answer(), client.ask("GET a")], [KILLED, "kept"]);
     }
     assert_eq!((1..=3).map(|server| runs(&machine, server)).sum::<usize>(), 2);
+}
+
+#[test]
+fn a_kill_is_passed_on_without_the_password() {
+    let machine = Machine::new();
+    fs::write(machine.path("password"), "secret").unwrap();
+    let options = [NO_LIMIT, LONG_ELECTION_TIMEOUT, "--password-file", &machine.path("password")];
+    let mut servers = Vec::from([1, 2, 3].map(|id| KillOnDrop(machine.start(id, &options))));
+    let log_in = |server| {
+        let mut client = machine.client(server);
+        client.expect(&[("AUTH secret", "OK")]);
+        client
+    };
+    let mut client = log_in(1);
+    assert!(wait_for(60, || client.ask("SET a kept") == "OK"));
+    let leader = begin(&machine, &mut client, ENDLESS);
+    let follower = leader % 3 + 1;
+    machine.client(leader).expect(&[("SCRIPT KILL HERE default guess", "WRONGPASS")]);
+    log_in(follower).expect(&[("SCRIPT KILL", "OK")]);
+    assert_eq!(client.answer(), KILLED);
+
+    // Only the follower stays, so it asks at the addresses of both others.
+    let _follower = servers.remove(usize::from(follower) - 1);
+    drop(servers);
+    let stranger = TcpListener::bind(machine.address(leader)).unwrap();
+    stranger.set_nonblocking(true).unwrap();
+    let mut client = log_in(follower);
+    client.send("SCRIPT KILL");
+    for answer in ["+challenge 1\r\n", "+OK\r\n"] {
+        let (socket, _) = support::deadline::until_some(|| stranger.accept().ok());
+        socket.set_nonblocking(false).unwrap();
+        let (mut socket, mut request) = (support::deadline::socket(socket), Vec::new());
+        socket.write_all(answer.as_bytes()).unwrap();
+        let _ = socket.read_to_end(&mut request);
+        let request = String::from_utf8_lossy(&request);
+        assert!(request.contains("kill") && !request.contains("secret"), "{request}");
+    }
 }
 
 #[test]
