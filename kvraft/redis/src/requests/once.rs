@@ -11,7 +11,7 @@ use kvraft_store::group::GroupId;
 use kvraft_store::internal::Pin;
 use kvraft_store::slots::SLOTS;
 
-const INVALID_PIN: &str = "ERR invalid pin: expected a group, a slot and its number, as ROUTES \
+const INVALID_PIN: &str = "ERR invalid pin: expected a group, a slot and its version, as ROUTES \
     shows them. Without groups, give the cluster_id of INFO, 0 and 0";
 
 impl Connection {
