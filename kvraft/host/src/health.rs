@@ -169,7 +169,7 @@ fn obstacle<S: Service>(server: &Server<S>) -> Option<&'static str> {
     if server.has_stopped() {
         Some("this server has stopped, because it can't read a snapshot: see its log")
     } else if !server.may_vote() {
-        Some("this server rejoins: it has lost its folder, and can't vote yet")
+        Some("this server rejoins: it has lost its directory, and can't vote yet")
     } else if !server.has_state() {
         Some("this server loads its state from another one")
     } else {

@@ -58,8 +58,8 @@ impl Warnings {
         if std::mem::replace(&mut self.had_lost_state, has_lost_state) != has_lost_state {
             if has_lost_state {
                 log::error!(target: log_target(LOG),
-                    "the snapshot in the data folder is damaged, so this server fetches the state \
-                     from another one. Check the disk"
+                    "the snapshot in the data directory is damaged, so this server fetches the \
+                     state from another one. Check the disk"
                 );
             } else {
                 log::info!(target: log_target(LOG), "this server has a complete state again");
@@ -69,8 +69,9 @@ impl Warnings {
         if std::mem::replace(&mut self.was_rejoining, rejoins) != rejoins {
             if rejoins {
                 log::warn!(target: log_target(LOG),
-                    "this server has lost an earlier folder. First it needs an answer from every other \
-                     server. Then it fetches all data, and can't vote until it has the log"
+                    "this server has lost an earlier directory. First it needs an answer from \
+                     every other server. Then it fetches all data, and can't vote until it has the \
+                     log"
                 );
             } else {
                 log::info!(target: log_target(LOG), "this server has the log again, and is a full member of the cluster");

@@ -210,8 +210,9 @@ impl Serve {
             let Some(id) = self.id.as_ref().filter(|_| !peers.is_empty()) else {
                 Identity::check(&self.data).map_err(|error| advice::explain_runtime(&error))?;
                 return Err(format!(
-                    "{} names no server. The first start needs --id and --peers, also that after 'kvraft rejoin' or 'kvraft \
-                     restore'. For a cluster that exists, mount the disk, or prepare the folder with 'kvraft add'",
+                    "{} names no server. The first start needs --id and --peers, also that after \
+                     'kvraft rejoin' or 'kvraft restore'. For a cluster that exists, mount the \
+                     disk, or prepare the directory with 'kvraft add'",
                     self.data.display()
                 ));
             };

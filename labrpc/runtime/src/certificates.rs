@@ -94,7 +94,7 @@ fn write_all(folder: &Path, files: &[(String, String, Readers)]) -> Result<(), S
     }
     if let Some(path) = kept.iter().find(|it| it.symlink_metadata().is_ok()) {
         return Err(format!(
-            "{} exists already, and a cluster may be using it. Choose another folder",
+            "{} exists already, and a cluster may be using it. Choose another directory",
             path.display()
         ));
     }

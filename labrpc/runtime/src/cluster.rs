@@ -288,7 +288,7 @@ impl Cluster {
             _ => {}
         }
         if self.has_later_folder(hello) {
-            return Err(format!("server {} has got another folder since", hello.from + 1));
+            return Err(format!("server {} has got another directory since", hello.from + 1));
         }
         Ok(())
     }
@@ -427,13 +427,13 @@ impl Cluster {
         match (known, self.restored) {
             (Some(id), Some(restored)) if id & !RANDOM != restored => Err(
                 "the other servers begin with another backup, or with none. Restore the same file \
-                 for all of them, in new folders"
+                 for all of them, in new directories"
                     .to_string()
                     .into(),
             ),
             (Some(id), None) if id & RESTORED != 0 => Err(
-                "the other servers begin with a backup, but this folder is new. Restore the same \
-                 file for this server"
+                "the other servers begin with a backup, but this directory is new. Restore the \
+                 same file for this server"
                     .to_string()
                     .into(),
             ),
@@ -451,15 +451,16 @@ impl Cluster {
         let Some(id) = cluster else {
             return Err(format!(
                 "{folder} was prepared to rejoin a cluster, but the cluster is new: delete the \
-                 folder"
+                 directory"
             )
             .into());
         };
         if self.servers.len() < 3 || self.others_heard().flatten().any(|it| it.id() != Some(id)) {
             return Err(format!(
-                "the server of {folder} can't take part again: that needs at least two other servers, \
-                 all with their folders. Begin a new cluster with a backup"
-            ).into());
+                "the server of {folder} can't take part again: that needs at least two other \
+                 servers, all with their directories. Begin a new cluster with a backup"
+            )
+            .into());
         }
         // Two folders that were prepared at the same time must not get the same number.
         let number = &mut self.folders[usize::from(self.me)];
@@ -477,7 +478,7 @@ fn parse(file: &Path, text: &str, me: u16, servers: &[String]) -> Result<Identit
     let identity = Identity::parse(text).map_err(invalid)?;
     if identity.me != me {
         return Err(invalid(format!(
-            "this folder belongs to server {}, and can't be used by server {}",
+            "this directory belongs to server {}, and can't be used by server {}",
             identity.me + 1,
             me + 1
         )));

@@ -268,7 +268,9 @@ where
         self.maybe_boot()?;
         if !self.cluster.is_complete() {
             let missing = self.cluster.missing().join(" ");
-            info!("waiting for {missing}: with a new folder, a server needs all others to start");
+            info!(
+                "waiting for {missing}: with a new directory, a server needs all others to start"
+            );
         }
         loop {
             let now = self.state.clock.now();

@@ -215,8 +215,8 @@ impl<T: Transport> Admin<T> {
         }
         result.map_err(|error| {
             error.with_note(
-                "The folders of the first cluster are marked for groups, so programs before 0.3.0 \
-                 refuse them",
+                "The directories of the first cluster are marked for groups, so programs before \
+                 0.3.0 refuse them",
             )
         })
     }

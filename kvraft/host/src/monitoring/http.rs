@@ -182,7 +182,7 @@ impl Pages {
         let text = match figures {
             None => Err("this server has stopped"),
             Some(figures) if figures.is_empty() => {
-                Err("this server has a new folder, and waits until it has heard from all others")
+                Err("this server has a new directory, and waits until it has heard from all others")
             }
             Some(_) if is_health => (self.health)().map(|text| format!("{text}\n").into()),
             Some(figures) => Ok(figures.into()),
@@ -274,7 +274,7 @@ mod tests {
         pages.figures.set(String::new());
         for path in ["health", "metrics"] {
             let (status, why) = ask(&pages, &format!("GET /{path} HTTP/1.1\n\n"), false);
-            assert!(status == 503 && why.contains("has a new folder"), "{why}");
+            assert!(status == 503 && why.contains("has a new directory"), "{why}");
         }
     }
 

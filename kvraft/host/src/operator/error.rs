@@ -89,17 +89,21 @@ impl fmt::Display for AdminError {
             ),
             Self::NeedsCertificates(address) => HostError::NeedsCertificates(*address).fmt(f),
             Self::OtherCluster(folder) => {
-                write!(f, "{} belongs to another cluster: name an empty folder", folder.display())
+                write!(
+                    f,
+                    "{} belongs to another cluster: name an empty directory",
+                    folder.display()
+                )
             }
             Self::OldFolder { folder, id, address } => write!(
                 f,
-                "{} is the old folder of server {id} at {address}: name an empty one",
+                "{} is the old directory of server {id} at {address}: name an empty one",
                 folder.display()
             ),
             Self::NotReplacing { folder, id, old } => write!(
                 f,
-                "{} is the folder of server {id}, but the cluster doesn't confirm that it \
-                 replaces server {old}. If it has never run, empty the folder, and repeat this. \
+                "{} is the directory of server {id}, but the cluster doesn't confirm that it \
+                 replaces server {old}. If it has never run, empty the directory, and repeat this. \
                  Otherwise remove server {old}",
                 folder.display()
             ),
@@ -174,7 +178,7 @@ impl fmt::Display for Unusable {
             }
             Self::Client(error) => error.fmt(f),
             Self::NoClusterId => f.write_str("it doesn't name its cluster"),
-            Self::OtherCluster => f.write_str("it runs another cluster, with other folders"),
+            Self::OtherCluster => f.write_str("it runs another cluster, with other directories"),
             Self::OneOfSeveral(members) => write!(
                 f,
                 "it is of the cluster {}, but another named server is of another cluster: name \
@@ -276,10 +280,10 @@ impl fmt::Display for BackupError {
             Self::Unfinished { file, cause } => {
                 write!(f, "the backup {} is not finished: {cause}", file.display())
             }
-            Self::NoFolders => f.write_str("name a folder"),
+            Self::NoFolders => f.write_str("name a directory"),
             Self::NotAFolder(folder) => write!(
                 f,
-                "{}: it isn't the data folder of a server, or this user can't read it",
+                "{}: it isn't the data directory of a server, or this user can't read it",
                 folder.display()
             ),
             Self::FolderOfMachine(folder) => write!(
@@ -291,17 +295,17 @@ impl fmt::Display for BackupError {
             Self::FolderOfService(folder) => {
                 write!(f, "{}: it isn't of a `replicated::Machine`", folder.display())
             }
-            Self::FoldersOfGroup => f.write_str("these folders are of a group"),
+            Self::FoldersOfGroup => f.write_str("these directories are of a group"),
             Self::DifferentClusters(one, other) => {
                 write!(
                     f,
-                    "{} and {} belong to different clusters: name the folders of only one",
+                    "{} and {} belong to different clusters: name the directories of only one",
                     one.display(),
                     other.display()
                 )
             }
             Self::NoData(folder) => {
-                write!(f, "{} has no data yet: name other folders", folder.display())
+                write!(f, "{} has no data yet: name other directories", folder.display())
             }
             Self::WouldLose(losses) => {
                 f.write_str("it would lack data.")?;

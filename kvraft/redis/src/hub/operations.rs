@@ -33,7 +33,7 @@ pub trait Router {
     /// Returns the next result of any session of the gateway.
     fn next_finished(&mut self) -> Option<Finished<Response>>;
 
-    /// Sends a server a login and one command, on a new connection.
+    /// Sends a server one command of a user, on a new connection.
     fn ask_as_user(&mut self, now: Instant, id: u64, address: String, request: Vec<u8>);
 
     /// Returns the id and the address of such a request, with the line of its reply or why there

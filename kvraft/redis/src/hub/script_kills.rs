@@ -70,8 +70,8 @@ impl Kill {
             }
             Ok(why) | Err(why) => {
                 self.result = Err(format!(
-                    "ERR can't tell whether {address} runs a script ({why}): see 'kvraft status', and \
-                     send SCRIPT KILL to the busy server"
+                    "ERR can't tell whether {address} runs a script ({why}): see 'kvraft \
+                     status', and send SCRIPT KILL to the busy server"
                 ));
             }
         }

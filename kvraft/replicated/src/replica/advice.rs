@@ -11,7 +11,7 @@ use std::path::Path;
 pub const WORDING: Wording = Wording { error: |error| host(error).to_string(), warning };
 
 const MAKE_CERTIFICATES: &str = if runtime::internal::HAS_TLS {
-    "Make them with `replicated::create_certificates`, and pass their folder to \
+    "Make them with `replicated::create_certificates`, and pass their directory to \
      `Builder::certificates`"
 } else {
     "Turn on the feature `tls` of `replicated` in Cargo.toml, and use `Builder::certificates`"
@@ -38,7 +38,7 @@ pub fn host(error: &HostError) -> ServerError {
         HostError::NeedsCertificates(_) => format!("{error}. {MAKE_CERTIFICATES}"),
         HostError::ElectionTimeout { .. } => format!("`election_timeout` {error}"),
         HostError::OtherServer { .. } => format!(
-            "{error}, but `id` and `peers` name another. A new address needs a new folder from \
+            "{error}, but `id` and `peers` name another. A new address needs a new directory from \
              `Admin::add`"
         ),
         HostError::Runtime(error) => match error.remedy() {

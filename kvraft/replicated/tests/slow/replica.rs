@@ -132,7 +132,7 @@ fn a_lost_folder_is_replaced_over_tls() {
     std::fs::remove_dir_all(cluster.path(3)).unwrap();
     let empty = cluster.builder(3).certificates(cluster.path(0)).start(Flags::default());
     let why = empty.and_then(|it| get(it.wait_for_status(|it| it.ended.clone()))).unwrap_err();
-    assert!(why.to_string().contains("the folder of this server is empty"), "{why}");
+    assert!(why.to_string().contains("the directory of this server is empty"), "{why}");
     for _ in 0..2 {
         replicated::rejoin(cluster.path(3)).unwrap();
     }

@@ -153,7 +153,7 @@ fn save(backup: &Backup, path: &Path) -> Result<Saved, String> {
             repeat(file, backup.timeout.time, |file| save_store(file, backup))?
         } else {
             let mut progress = Progress::default();
-            progress.show("reads the folders, and applies the latest log");
+            progress.show("reads the directories, and applies the latest log");
             let on_loss = if backup.salvage { OnLoss::Salvage } else { OnLoss::Refuse };
             let report = folders::save(file, &backup.folder, on_loss)?;
             Saved { report: Some(report), ..Saved::default() }
@@ -200,8 +200,8 @@ fn show_report(report: &BackupReport) {
     }
     if report.losses.is_empty() {
         warn(
-            "These folders are a majority, so the backup has all writes that were answered before \
-             their servers stopped.",
+            "These directories are a majority, so the backup has all writes that were answered \
+             before their servers stopped.",
         );
     } else {
         warn("The backup lacks data:");

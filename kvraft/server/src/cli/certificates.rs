@@ -60,7 +60,7 @@ pub fn run(arguments: &Certificates) -> Result<(), String> {
     runtime::Certificates::create_for(&arguments.out, &hosts)?;
 
     let folder = arguments.out.display();
-    print_line!("Copy these files from {folder} to a folder on each machine:")?;
+    print_line!("Copy these files from {folder} to a directory on each machine:")?;
     for (number, address) in &servers {
         let number = number + 1;
         let place = address.as_ref().map(|it| format!("  ({it})")).unwrap_or_default();

@@ -244,15 +244,18 @@ fn check_first(
             _ if survey.membership.is_some() => return Ok(()),
             Some(count) if count == b"0" && survey.keys == 0 => return Ok(()),
             Some(_) => {
-                return Err("the data folder has a single cluster with keys, and there is no way back from groups. \
-                     Choose another --data, or start it without --groups and add a group with 'kvraft join'"
-                    .into());
+                return Err(
+                    "the data directory has a single cluster with keys, and there is no way \
+                     back from groups. Choose another --data, or start it without --groups and add \
+                     a group with 'kvraft join'"
+                        .into(),
+                );
             }
             #[expect(clippy::disallowed_methods, reason = "this program waits for others")]
             None => std::thread::sleep(POLL),
         }
     }
-    Err(format!("{} can't count its keys: see its log in the data folder", servers[0]))
+    Err(format!("{} can't count its keys: see its log in the data directory", servers[0]))
 }
 
 fn start(

@@ -202,7 +202,7 @@ mod tests {
     fn all_commands_take_addresses_in_the_same_ways() {
         let commands = "status;backup file;add host:4 data;remove 1;shrink host:1;lead 1;\
             join host:4;leave 1;move 1 --to 1;balance;import host;export host;\
-            restore file --database 1;certificates --out folder";
+            restore file --database 1;certificates --out directory";
         for command in commands.split(';') {
             let parse = |options: &[&str]| {
                 let words = ["kvraft"].into_iter().chain(command.split(' '));

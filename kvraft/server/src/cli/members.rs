@@ -157,7 +157,7 @@ pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(),
     let added = cluster.call(|| client.add(&address, &folder, *replaces));
     let number = added.map_err(|why| format!("can't add {address}: {why}"))?;
     let (folder, access) = (folder.display(), access_options(&cluster.access));
-    print_line!("{folder} is the folder of server {number} at {address}.")?;
+    print_line!("{folder} is the directory of server {number} at {address}.")?;
     if is_local {
         print_line!("The running 'kvraft' starts it.")?;
     } else {

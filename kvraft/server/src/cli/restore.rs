@@ -79,7 +79,8 @@ fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<
     {
         let has = if all.is_empty() { "no groups".into() } else { format!("the groups {numbers}") };
         return Err(format!(
-            "{} has {has}. Name as many folders for each group, or one of the groups with --group",
+            "{} has {has}. Name as many directories for each group, or one of the groups with \
+             --group",
             file.display()
         ));
     }
@@ -140,7 +141,7 @@ pub fn rejoin(Rejoin { folder }: &Rejoin) -> Result<(), String> {
             .map_err(|error| format!("can't prepare {}: {error}", folder.display()))?;
     }
     print_line!(
-        "Start the server with this folder while all others run. Its old folder is useless from \
-         then on."
+        "Start the server with this directory while all others run. Its old directory is useless \
+         from then on."
     )
 }

@@ -71,7 +71,7 @@ fn a_new_cluster_begins_with_a_backup() {
     assert!(wait_for(60, || machine.client(1).ask(&set) == "OK"));
     servers.into_iter().for_each(stop);
 
-    fails(&restore(&file), "isn't empty. Name an empty folder");
+    fails(&restore(&file), "isn't empty. Name an empty directory");
     fs::remove_dir_all(machine.path("new")).unwrap();
     let mut bytes = fs::read(&file).unwrap();
     for at in [3, bytes.len() / 2, bytes.len() - 1] {
@@ -238,6 +238,6 @@ fn a_server_that_has_lost_its_folder_takes_part_again() {
     // Its disk works again.
     fs::remove_dir_all(&data).unwrap();
     fs::rename(&old, &data).unwrap();
-    machine.expect_failure(3, start(3), "is an old folder of this server");
+    machine.expect_failure(3, start(3), "is an old directory of this server");
     stop(first);
 }

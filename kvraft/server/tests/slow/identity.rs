@@ -16,7 +16,7 @@ fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
 fn replace(machine: &Machine, old: u16, new: u16, access: &str) {
     let (address, folder, cluster) = (machine.address(new), machine.path(new), machine.peers());
     let options = format!("--replaces {old} --wait 2m --cluster {cluster} {access}");
-    succeeds(format!("add {address} {folder} {options}").trim_end(), "is the folder of server");
+    succeeds(format!("add {address} {folder} {options}").trim_end(), "is the directory of server");
 }
 
 /// Waits until these servers serve, and no change of the membership is under way.

@@ -43,7 +43,7 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
     drop(KillOnDrop(third));
     fails(&add(&machine, 4, " --replaces 9"), "no voter 9, but only 1, 2, 3");
     for _ in 0..2 {
-        succeeds(&add(&machine, 4, " --replaces 3"), "folder of server 4");
+        succeeds(&add(&machine, 4, " --replaces 3"), "directory of server 4");
     }
     fails(&add(&machine, 4, " --replaces 2"), "doesn't confirm that it replaces server 2");
     fails(
@@ -59,7 +59,7 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
     settle(&machine, 4);
 
     succeeds(&format!("lead 1 {}", cluster(&machine)), "Server 1 leads");
-    succeeds(&add(&machine, 5, " --replaces 1"), "folder of server 5");
+    succeeds(&add(&machine, 5, " --replaces 1"), "directory of server 5");
     let fifth = serve(&machine, 5, &[]);
     settle(&machine, 5);
     for (number, server) in [(1, first), (3, machine.start(3, &[]))] {
@@ -78,7 +78,7 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
     stop(second);
     fs::remove_dir_all(machine.path(2)).unwrap();
     machine.expect_failure(2, machine.start(2, &[]), "prepare it with 'kvraft add'");
-    succeeds(&add(&machine, 2, ""), "folder of server 6");
+    succeeds(&add(&machine, 2, ""), "directory of server 6");
     let sixth = machine.start(2, &[]);
     settle(&machine, 2);
     [fourth, fifth, sixth].into_iter().for_each(stop);
@@ -148,7 +148,7 @@ fn one_server_grows_to_three_and_back() {
     );
     stop(other);
     succeeds(&format!("remove 4 {}", cluster(&machine)), "");
-    fails(&add(&machine, 4, ""), "the old folder of server 4");
+    fails(&add(&machine, 4, ""), "the old directory of server 4");
     expect_answer(&machine, 3, "GET a", "1");
 
     // No other server could give it a snapshot.
@@ -219,7 +219,7 @@ fn a_group_with_a_dead_machine_takes_another_group_and_keeps_its_addresses() {
     fails(&add(&machine, 5, " --replaces 3"), "a group keeps its addresses");
     fails(&format!("remove 3 {}", cluster(&machine)), "a group keeps its addresses");
     fs::remove_dir_all(machine.path(3)).unwrap();
-    succeeds(&add(&machine, 3, ""), "folder of server 4");
+    succeeds(&add(&machine, 3, ""), "directory of server 4");
     let third = serve(&machine, 3, &[]);
     succeeds(&format!("lead 4 {}", cluster(&machine)), "");
     settle(&machine, 4);
@@ -227,7 +227,7 @@ fn a_group_with_a_dead_machine_takes_another_group_and_keeps_its_addresses() {
     stop(third);
     fs::remove_dir_all(machine.path(3)).unwrap();
     fails(&add(&machine, 5, ""), "a group keeps its addresses");
-    succeeds(&add(&machine, 3, ""), "folder of server 5");
+    succeeds(&add(&machine, 3, ""), "directory of server 5");
     [first, second].into_iter().for_each(stop);
     expect_answer(&machine, 4, "GET a", "1");
     stop(other);
@@ -314,7 +314,10 @@ fn the_cluster_on_this_machine_gets_a_server() {
     };
     assert!(signal("TERM") && wait_for(60, || !signal("0")));
     fs::remove_dir_all(format!("{data}/2")).unwrap();
-    succeeds(&format!("add --data {data} --replaces 1 --wait 2m"), "/2 is the folder of server 3");
+    succeeds(
+        &format!("add --data {data} --replaces 1 --wait 2m"),
+        "/2 is the directory of server 3",
+    );
     settle(&machine, 2);
     expect_answer(&machine, 2, "GET a", "1");
 }

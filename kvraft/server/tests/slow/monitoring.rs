@@ -34,7 +34,7 @@ fn a_server_is_healthy_while_a_majority_answers() {
     let (machine, metrics) = (Machine::new(), free_port());
     let start = |id| machine.start(id, &["--metrics", &format!("127.0.0.1:{}", metrics + id - 1)]);
     let first = start(1);
-    wait_for_health(metrics, Err(&["has a new folder"]));
+    wait_for_health(metrics, Err(&["has a new directory"]));
     let others = [2, 3].map(start);
     for server in 0..3 {
         wait_for_health(metrics + server, Ok(()));
@@ -50,7 +50,7 @@ fn a_server_is_healthy_while_a_majority_answers() {
     std::fs::remove_dir_all(machine.path(3)).unwrap();
     succeeds(&format!("rejoin {}", machine.path(3)), "");
     let third = start(3);
-    wait_for_health(metrics + 2, Err(&["has a new folder"]));
+    wait_for_health(metrics + 2, Err(&["has a new directory"]));
     let second = start(2);
     wait_for_health(metrics + 2, Ok(()));
     [first, second, third].into_iter().for_each(stop);

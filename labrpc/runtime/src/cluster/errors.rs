@@ -10,9 +10,9 @@ use std::path::Path;
 
 pub(super) fn old_folder(folder: &Path, has_list: bool) -> Error {
     let problem = format!(
-        "{} is an old folder of this server, or the server has run with an old copy of it, which \
-         lacked what the server had acknowledged. If there is another folder, start the server \
-         with that",
+        "{} is an old directory of this server, or the server has run with an old copy of it, \
+         which lacked what the server had acknowledged. If there is another directory, start the \
+         server with that",
         folder.display()
     );
     otherwise_replace(&problem, folder, has_list)
@@ -57,31 +57,31 @@ pub(crate) fn unusable_journal(error: &JournalError, has_list: bool) -> Error {
         return Error::from(error.to_string()).because(cause);
     }
     let remedy = if has_list { Remedy::AddServer } else { Remedy::RejoinElsewhere };
-    Error::with_remedy(format!("{error}. Prepare an empty folder"), remedy).because(cause)
+    Error::with_remedy(format!("{error}. Prepare an empty directory"), remedy).because(cause)
 }
 
 /// The data directory is empty, but the cluster of this many first servers is complete.
 pub(super) fn lost_folder(folder: &Path, cluster: u64, servers: usize) -> Error {
     let problem = format!(
-        "the cluster {cluster:016x} exists already, but the folder of this server is empty. \
+        "the cluster {cluster:016x} exists already, but the directory of this server is empty. \
          Without its votes and its log, it could undo writes that were acknowledged. If its disk \
-         isn't mounted or the folder was moved, put it back at {}",
+         isn't mounted or the directory was moved, put it back at {}",
         folder.display()
     );
     if servers < 3 {
-        let step = "begin a new cluster with a backup: a cluster of two can't replace a folder";
+        let step = "begin a new cluster with a backup: a cluster of two can't replace a directory";
         return format!("{problem}. Otherwise, {step}").into();
     }
-    let step = "if all other servers have their folders, prepare it to rejoin the cluster";
+    let step = "if all other servers have their directories, prepare it to rejoin the cluster";
     Error::with_remedy(format!("{problem}. Otherwise, {step}"), Remedy::Rejoin(folder.into()))
 }
 
 /// The data directory is empty, and the membership of the cluster has changed.
 pub(super) fn not_added(folder: &Path) -> Error {
     let text = format!(
-        "the cluster exists already and has changed its servers, but the folder of this server is \
-         new. If its disk isn't mounted or the folder was moved, put it back at {}. Otherwise, \
-         the server must be added again: empty the folder, and prepare it",
+        "the cluster exists already and has changed its servers, but the directory of this server \
+         is new. If its disk isn't mounted or the directory was moved, put it back at {}. \
+         Otherwise, the server must be added again: empty the directory, and prepare it",
         folder.display()
     );
     Error::with_remedy(text, Remedy::AddServer)
@@ -110,9 +110,9 @@ pub(super) fn old_copy(folder: &Path) -> Error {
 
 pub(super) fn other_servers(file: &Path, founders: &[String], given: &[String]) -> Error {
     let text = format!(
-        "this folder belongs to the cluster of {} (according to {}), and the servers given are {} \
-         (with their ports for each other). The servers can't be changed in this way: change the \
-         membership",
+        "this directory belongs to the cluster of {} (according to {}), and the servers given are \
+         {} (with their ports for each other). The servers can't be changed in this way: change \
+         the membership",
         founders.join(" "),
         file.display(),
         given.join(" ")
@@ -139,8 +139,8 @@ fn weaker(problem: &str) -> Error {
 
 pub(super) fn not_ready(file: &Path) -> Error {
     let text = format!(
-        "according to {}, the preparation of this folder was interrupted. Run it again with the \
-         same folder",
+        "according to {}, the preparation of this directory was interrupted. Run it again with the \
+         same directory",
         file.display()
     );
     Error::with_remedy(text, Remedy::PrepareAgain)

@@ -88,7 +88,8 @@ impl FolderState {
             return Ok(());
         };
         let folder = folder.display();
-        Err(format!("{folder} isn't empty. Name an empty folder. This one has {contents}").into())
+        Err(format!("{folder} isn't empty. Name an empty directory. This one has {contents}")
+            .into())
     }
 }
 
@@ -172,7 +173,7 @@ fn lock_if_new(folder: &Path) -> Result<File, String> {
     let check = || match first_needed_file(folder) {
         Ok(None) => Ok(()),
         Ok(Some(file)) => Err(format!(
-            "{} isn't empty. Name an empty folder, or one that doesn't exist. This one has {}",
+            "{} isn't empty. Name an empty directory, or one that doesn't exist. This one has {}",
             folder.display(),
             file.file_name().unwrap_or_default().display()
         )),

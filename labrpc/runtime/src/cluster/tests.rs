@@ -144,7 +144,7 @@ fn an_old_copy_of_a_folder_is_refused_by_all() {
     b.folders[2] = 0;
     b.check(&a.hello(1)).unwrap();
     for server in [&mut a, &mut b, &mut load(&folders[1], 1)] {
-        assert!(server.check(&old.hello(0)).unwrap_err().contains("another folder"));
+        assert!(server.check(&old.hello(0)).unwrap_err().contains("another directory"));
         let why = old.check_own_folder(&server.hello(2)).unwrap_err().to_string();
         assert!(why.contains("old copy"), "{why}");
     }
@@ -165,7 +165,7 @@ fn an_old_copy_of_an_added_server_is_refused_after_a_restart() {
     let ((old_folder, old), (_folder, successor)) = (added(&a, 3), added(&a, 4));
     a.disown(3).unwrap();
     let mut a = load(&folders[0], 0);
-    assert!(a.check(&old.hello(0)).unwrap_err().contains("another folder"));
+    assert!(a.check(&old.hello(0)).unwrap_err().contains("another directory"));
     assert_eq!(a.hello(3).news, Some(News::OldCopy));
     assert_eq!(b.new_old_copies(&a.hello(1)), [3]);
     a.check(&successor.hello(0)).unwrap();
@@ -348,9 +348,9 @@ fn a_prepared_folder_replaces_a_lost_one_for_good() {
         assert!(new.folders[2] > old.folders[2]);
         // Neither side accepts the old folder again.
         let why = a.check(&old.hello(0)).unwrap_err();
-        assert!(why.contains("another folder"), "{why}");
+        assert!(why.contains("another directory"), "{why}");
         let why = old.check_own_folder(&new.hello(2)).unwrap_err().to_string();
-        assert!(why.contains("old folder"), "{why}");
+        assert!(why.contains("old directory"), "{why}");
         old = load(&folder, 2);
     }
 }

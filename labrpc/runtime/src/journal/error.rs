@@ -41,20 +41,20 @@ impl fmt::Display for JournalError {
         match self {
             Self::InUse(folder) => write!(
                 f,
-                "another server is using {}: stop it, or choose another folder",
+                "another server is using {}: stop it, or choose another directory",
                 folder.display()
             ),
             Self::Format { file, found } => write!(
                 f,
                 "{} has an unknown format, {found:?}: start the version of the server that wrote \
-                 this folder",
+                 this directory",
                 file.display()
             ),
             Self::Damaged { file, offset, reason } => write!(
                 f,
                 "{} is damaged at byte {offset}: {reason}. Starting could lose data that was \
                  confirmed to clients. If files were moved or changed, undo that. Otherwise the \
-                 server needs a new folder",
+                 server needs a new directory",
                 file.display()
             ),
             Self::Io(error) => error.fmt(f),

@@ -224,7 +224,7 @@ fn only_one_server_can_use_a_folder() {
     let (folder, journal) = new_journal();
     let error = open(folder.path()).err().unwrap();
     assert!(matches!(error, JournalError::InUse(_)));
-    assert!(error.to_string().contains("stop it, or choose another folder"), "{error}");
+    assert!(error.to_string().contains("stop it, or choose another directory"), "{error}");
     drop(journal);
     open(folder.path()).unwrap();
 }

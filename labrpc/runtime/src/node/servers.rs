@@ -235,7 +235,10 @@ where
 
     pub(super) fn tell_of_removal(&mut self) {
         if self.cluster.standing.is_removed {
-            warn!(target: LOG, "this server has been removed from its cluster, and serves no clients. Stop it for good, and then delete its folder");
+            warn!(target: LOG,
+                "this server has been removed from its cluster, and serves no clients. Stop it for \
+                 good, and then delete its directory"
+            );
             self.frontend.on_phase(Phase::Removed);
         }
     }
@@ -313,8 +316,8 @@ where
         }
         let number = server + 1;
         warn!(target: LOG,
-            "server {number} has forgotten writes that it had acknowledged: its folder is an old \
-             copy, and is refused from now on"
+            "server {number} has forgotten writes that it had acknowledged: its directory is an \
+             old copy, and is refused from now on"
         );
     }
 

@@ -69,7 +69,7 @@ fn an_old_copy_is_refused_once_although_the_disk_is_full() {
     }
     let why = join(&options);
     drop(node);
-    assert!(why.contains("has got another folder since"), "{why}");
+    assert!(why.contains("has got another directory since"), "{why}");
     let last = read_frames(peer, Kind::Hello).pop().unwrap();
     assert_eq!(Hello::decode(&last).unwrap().folders, [0, 1]);
 }

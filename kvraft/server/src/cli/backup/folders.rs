@@ -72,8 +72,8 @@ fn load(latest: &LatestDataDir) -> Result<OfflineState<Store>, BackupError> {
 
 fn not_a_group(latest: &LatestDataDir) -> BackupError {
     BackupError::Io(io::Error::other(format!(
-        "{} isn't a group of the same store as the other folders, or lacks its join. Name only the \
-         others",
+        "{} isn't a group of the same store as the other directories, or lacks its join. Name only \
+         the others",
         latest.path().display()
     )))
 }

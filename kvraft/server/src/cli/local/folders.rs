@@ -123,7 +123,8 @@ pub fn next_place(data: &Path) -> Result<NewServer, String> {
     let ports = servers.iter().filter_map(|it| Some(host_and_port(it).ok()?.1));
     let ((number, _), port) = all.last().zip(ports.max()).ok_or_else(|| {
         format!(
-            "{} has no cluster. Name the --data of the running 'kvraft', or the address and the folder of the new server",
+            "{} has no cluster. Name the --data of the running 'kvraft', or the address and the \
+             directory of the new server",
             data.display()
         )
     })?;
