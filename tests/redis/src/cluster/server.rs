@@ -130,6 +130,7 @@ fn config(me: usize, limits: Limits) -> rsm::Config {
         election_timeout: Duration::from_millis(500),
         has_machine: false,
         users: None,
+        allows_weaker_access: false,
         segment_bytes: 0,
         me: me as u16,
         peers: Vec::new(),
