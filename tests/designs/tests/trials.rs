@@ -1,5 +1,7 @@
 //! Each solution passes, each mistake is caught, and the tools explain the mistakes.
 
+#[path = "trials/compression.rs"]
+mod compression;
 #[path = "trials/losses.rs"]
 mod losses;
 #[path = "trials/scripts.rs"]
