@@ -1,24 +1,15 @@
 //! Writes files that only their owner can read. Grades, students' code and hidden seeds need that
 //! on a shared host.
 
-use std::fs::{DirBuilder, File};
+use std::fs::DirBuilder;
 use std::io::{self, Write};
 #[cfg(unix)]
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
 /// Creates or replaces a file, with the mode 600.
 pub fn write(path: &Path, bytes: impl AsRef<[u8]>) -> io::Result<()> {
-    // Another user may have opened an earlier file, so that one gets no new contents.
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut options = File::options();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    options.mode(0o600);
-    options.open(path)?.write_all(bytes.as_ref())
+    labrpc::private_file::create(path)?.write_all(bytes.as_ref())
 }
 
 /// Gives a folder of the grader's own the mode 700, also if it has files of an earlier version.
