@@ -122,7 +122,10 @@ impl Default for Scope {
     }
 }
 
-/// Saved replay commands have a hash of this text.
+#[expect(
+    clippy::missing_fields_in_debug,
+    reason = "saved replay commands have a hash of this text"
+)]
 impl fmt::Debug for Scope {
     #[inline]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -276,11 +276,7 @@ impl ClusterMonitor {
         }
         server.last = Some((life, status));
         self.check_state_size(disk, id, index)?;
-        if disk.writes().count > 0
-            && let Some(view) = replica.view()
-        {
-            self.check_unpacked_size(view, disk, id, index)?;
-        }
+        self.check_unpacked_size(replica, disk, id, index)?;
         // In other steps, what a correct view shows doesn't change.
         let may_change = before.is_none_or(|(_, it)| it != status) || disk.writes().count > 0;
         if may_change
@@ -377,8 +373,19 @@ impl ClusterMonitor {
 
     /// Checks the size of the applied commands in a log whose entries aren't records of the disk.
     /// Such a log can be compressed, and would then pass all other checks without being trimmed.
-    fn check_unpacked_size(&self, view: &dyn View, disk: &Disk, id: NodeId, at: usize) -> Outcome {
-        let Some(limit) = self.max_raft_state else { return Ok(()) };
+    fn check_unpacked_size(
+        &self,
+        replica: &dyn Replica,
+        disk: &Disk,
+        id: NodeId,
+        at: usize,
+    ) -> Outcome {
+        if disk.writes().count == 0 {
+            return Ok(());
+        }
+        let (Some(limit), Some(view)) = (self.max_raft_state, replica.view()) else {
+            return Ok(());
+        };
         let (held, records) = (view.log(), disk.log());
         let has_records =
             records.end - records.start >= held.end.get().saturating_sub(held.start.get());
