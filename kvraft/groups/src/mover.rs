@@ -52,7 +52,7 @@ mod transfer;
 use super::encodings::Outcome;
 use super::rpcs::{Caller, Rpcs, deadline};
 use super::view::View;
-use kvraft_rsm::{ClientId, Gateway, OnceOp, SessionId};
+use kvraft_rsm::{ClientId, Gateway, OnceOp, SessionId, Stamp};
 use kvraft_store::Store;
 use kvraft_store::group::{GroupId, GroupOp, Plan};
 use kvraft_store::internal::Receipt;
@@ -81,6 +81,8 @@ pub(super) struct Mover {
     lanes: LiteMap<GroupId, Lane>,
     /// When to look for work. `None` unless this server leads.
     look_at: Option<Instant>,
+    /// The leader's time at that look. Keys take along what is left of their TTLs then.
+    stamp: Stamp,
     /// When the group last began to give slots away.
     given_since: Instant,
     /// The size of those slots. The pause after them follows from it, and from the plan's current
@@ -120,6 +122,7 @@ impl Mover {
             last_id: random,
             lanes: LiteMap::new(),
             look_at: None,
+            stamp: Stamp::default(),
             given_since: Instant::ZERO,
             given_bytes: 0,
             pace: Pace::new(),
@@ -183,7 +186,8 @@ impl Mover {
         view: &mut View,
         rpcs: &mut Rpcs,
     ) {
-        let leads = gateway.server().leading_term().is_some() && !gateway.server().is_loading();
+        let stamp = gateway.server().settled_stamp(cx.now);
+        let leads = stamp.is_some() && !gateway.server().is_loading();
         let store = gateway.unrecorded_service();
         let Some(group) = store.membership().filter(|_| leads) else {
             return self.stop(store);
@@ -192,6 +196,7 @@ impl Mover {
             return;
         }
         self.look_at = Some(cx.now + PAUSE);
+        self.stamp = stamp.unwrap_or_default();
         let me = group.me();
         let others: Vec<_> = group.plan().living().map(|it| it.id).filter(|id| *id != me).collect();
         if self.pace.needs_count(cx.now) {

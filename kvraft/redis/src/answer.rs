@@ -72,8 +72,8 @@ pub(crate) enum Answer {
     Range((i64, i64)),
     /// The answer is 1 if a condition was met, so that the store did something.
     IsDone,
-    /// The answer is the time that is left, added to `since`.
-    TimeLeft { since: Duration, is_in_seconds: bool },
+    /// The answer is the time that is left, or the time of day at its end.
+    TimeLeft { is_in_seconds: bool, is_absolute: bool },
     /// The answer is `OK`. The connection keeps the versions of these keys.
     Watch(Vec<Bytes>),
     /// The answer is what a script of a lock library returns.
@@ -325,8 +325,9 @@ impl Answer {
             (Self::IsDone, [response @ (Response::All(_) | Response::Value(None))]) => {
                 writer.integer((Condition::of(response) != Condition::NotMet).into());
             }
-            (Self::TimeLeft { since, is_in_seconds }, [Response::Integer(left)]) => {
-                writer.integer(time_left(*left, *since, *is_in_seconds));
+            (Self::TimeLeft { is_in_seconds, is_absolute }, [Response::Integer(left)]) => {
+                let since = if *is_absolute { shared.time_of_day() } else { Duration::ZERO };
+                writer.integer(time_left(*left, since, *is_in_seconds));
             }
             (Self::Watch(_), _) => writer.status("OK"),
             (Self::Script(reply), _) => reply.write(responses, writer),

@@ -38,7 +38,7 @@ use labgob::Bytes;
 use packing::Lengths;
 use requirements::{Requirements, Sharing};
 use std::collections::BTreeSet;
-use transaction::{Dated, Transaction};
+use transaction::Transaction;
 use watched::Watched;
 
 /// How many bytes of answers that need no store can wait in a batch.
@@ -190,11 +190,7 @@ impl Batch {
         let is_walk = shared.is_split() && has_command_for_all_keys(&self.commands[start..]);
         let is_alone = is_walk || matches!(answer, Answer::Swept(_));
         let sharing = if is_alone { Sharing::Alone } else { sharing };
-        let item = self.push(Answers::One(answer), is_write, sharing, shared);
-        if extra.has_time_of_day {
-            let (commands, since) = (0..item.places.len(), shared.time_of_day());
-            item.dated.push(Dated { commands, answer: 0, since });
-        }
+        self.push(Answers::One(answer), is_write, sharing, shared);
     }
 
     /// Adds a transaction. The store does it only if the watched keys still have these versions.
@@ -204,8 +200,7 @@ impl Batch {
         versions: Vec<(Bytes, i64)>,
         shared: &Shared,
     ) {
-        let Transaction { mut commands, answers, size, input, is_write, has_local, dated } =
-            transaction;
+        let Transaction { mut commands, answers, size, input, is_write, has_local } = transaction;
         self.size += size;
         self.input += input;
         self.changes_connection |= has_local;
@@ -226,9 +221,6 @@ impl Batch {
             let sharing = if has_call { Sharing::Any } else { Sharing::Alone };
             self.push(Answers::Conditional(answers), is_write, sharing, shared);
         }
-        let item = self.items.last_mut().expect("it is there");
-        item.dated = dated;
-        item.catch_up(&mut self.commands, shared);
     }
 
     /// Adds the answer to a command that needs no store.
@@ -245,13 +237,7 @@ impl Batch {
     }
 
     /// Adds an item for the latest commands.
-    fn push(
-        &mut self,
-        answers: Answers,
-        is_write: bool,
-        sharing: Sharing,
-        shared: &Shared,
-    ) -> &mut Item {
+    fn push(&mut self, answers: Answers, is_write: bool, sharing: Sharing, shared: &Shared) {
         let places = self.items.last().map_or(0, |last| last.places.end)..self.commands.len();
         let has_call = self.commands.get(places.start).is_some_and(Command::has_call);
         if has_call {
@@ -272,9 +258,7 @@ impl Batch {
             has_offer,
             sharing,
             error: None,
-            dated: Vec::new(),
         });
-        self.items.last_mut().expect("it is there")
     }
 
     /// Writes the answers up to the first item that still needs the store. Returns how many

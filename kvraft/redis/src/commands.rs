@@ -6,6 +6,7 @@ mod collections;
 mod expiry;
 mod keys;
 mod messages;
+mod put_back;
 mod scripts;
 mod server;
 mod strings;
@@ -20,6 +21,7 @@ const CORE: &[Group] = &[
     ("string", strings::COMMANDS),
     ("generic", keys::COMMANDS),
     ("generic", expiry::COMMANDS),
+    ("generic", put_back::COMMANDS),
     ("transactions", transactions::COMMANDS),
     ("scripting", scripts::COMMANDS),
     ("pubsub", messages::COMMANDS),

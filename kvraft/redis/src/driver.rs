@@ -1,10 +1,10 @@
 //! Runs the calls that wait at a leader, and advances the hub of every server.
 
+mod clocks;
 mod databases;
 mod executor;
 mod failover;
 mod figures;
-mod leader_clock;
 mod memory;
 mod merging;
 mod polls;
@@ -19,6 +19,7 @@ use crate::hub::{Environment, Router};
 use crate::limits::{Limit, Limits};
 use crate::shared::Shared;
 use crate::table::Table;
+use clocks::Clocks;
 use failover::Failover;
 use kvraft_host::Server;
 use kvraft_host::dispatch::{Cx, ServeUrgent, Work};
@@ -26,7 +27,6 @@ use kvraft_rsm::Finished;
 use kvraft_rsm::internal::{Execution, ExecutionResults};
 use kvraft_store::{Command, Response, Store};
 use labrpc::Instant;
-use leader_clock::LeaderClock;
 use memory::Reclaimer;
 use polls::Polls;
 use raft::Index;
@@ -88,7 +88,7 @@ pub struct Driver {
     executions: u64,
     longest_execution: Duration,
     polls: Polls,
-    leader_clock: LeaderClock,
+    clocks: Clocks,
     reclaimer: Reclaimer,
     watchdog: Option<Watchdog>,
 }
@@ -121,7 +121,7 @@ impl Driver {
             executions: 0,
             longest_execution: Duration::ZERO,
             polls: Polls::default(),
-            leader_clock: LeaderClock::default(),
+            clocks: Clocks::default(),
             reclaimer: Reclaimer::default(),
             watchdog: None,
         }
@@ -291,6 +291,7 @@ impl Driver {
     ) {
         self.inform_connections(store_of(server), cx.now);
         server.share_capacity(cx);
+        self.clocks.advance(server, cx, &self.shared);
         self.reclaimer.advance(server, cx);
         self.has_execution = server.server().has_execution();
         self.applied = server.server().applied();
@@ -309,18 +310,15 @@ impl Driver {
         {
             hub.on_notifications(*notifications, cx.now);
         }
-        let is_asking = self.leader_clock.is_asking() || self.failover.is_asking();
-        if hub.is_used() || self.polls.is_used() || is_asking {
+        if hub.is_used() || self.polls.is_used() || self.failover.is_asking() {
             while let Some(result) = router.next_finished() {
                 let for_client = hub
                     .on_finished(server, cx, router, &self.shared, result)
-                    .and_then(|it| self.leader_clock.on_finished(server, cx.now, &self.shared, it))
                     .and_then(|it| self.failover.on_finished(server, &self.shared, &mut hub, it))
                     .and_then(|it| self.polls.on_finished(store_of(server), it));
                 self.finished.extend(for_client);
             }
         }
-        self.leader_clock.maybe_ask(server, cx, &self.shared);
         if self.shared.sentinel.borrow().is_used || self.failover.always_disconnects {
             self.failover.advance(server, cx, &self.founders, &self.shared, &mut hub);
         }
@@ -355,19 +353,8 @@ impl Driver {
 
     /// Returns what to send to the leader for the command of a client without `ONCE`.
     #[inline]
-    pub fn on_start(
-        &mut self,
-        server: &mut Server<Store>,
-        cx: &mut Cx<'_, Store>,
-        session: usize,
-        command: Command,
-    ) -> Command {
-        if !command.has_call() {
-            return command;
-        }
-        // The server must know the leader's clock by the time that its client does.
-        self.leader_clock.maybe_ask(server, cx, &self.shared);
-        self.polls.on_start(session, command)
+    pub fn on_start(&mut self, session: usize, command: Command) -> Command {
+        if command.has_call() { self.polls.on_start(session, command) } else { command }
     }
 
     /// Returns a client's command that must be sent again, with its session. Call this after
@@ -422,6 +409,7 @@ impl Driver {
             if self.has_execution { self.paused_until } else { None },
             self.engine.hub.borrow().next_wakeup(),
             self.reclaimer.next_wakeup(),
+            self.clocks.next_wakeup(),
             self.failover.next_wakeup(),
             self.sentinel_port.as_ref().and_then(|it| it.sockets.next_wakeup()),
             self.shared.failed_logins.borrow().next_wakeup(),

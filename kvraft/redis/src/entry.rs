@@ -126,7 +126,8 @@ pub enum Route {
     Store,
     /// Only the leader can run it.
     Leader,
-    /// Its plain form is right only for strings, if the function says so of these arguments.
+    /// Its plain form is right only for strings, or is less exact, if the function says so of these
+    /// arguments.
     ByLevel(fn(Arguments<'_>) -> bool),
     /// Its plain form is right only while the store has no database but 0.
     AllDatabases,

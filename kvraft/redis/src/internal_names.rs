@@ -7,6 +7,13 @@ pub const PROBE: &str = "probe-write";
 /// `connection/databases.rs`.
 pub const HAS_DATABASES: &str = "has-databases";
 
+/// The command with which a server asks for the deadlines of keys before it pops from them: see
+/// `commands/put_back.rs`.
+pub const DEADLINES: &str = "deadlines";
+
+/// The command that undoes a pop from a key with a deadline.
+pub const PUT_BACK: &str = "put-back";
+
 /// The command with which a server tells the leader that it sends clients there: see
 /// `driver/failover.rs`.
 pub const NAMED_MASTER: &str = "named-master";

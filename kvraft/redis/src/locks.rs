@@ -143,7 +143,7 @@ impl LockArguments<'_> {
             Does::Nothing => return Ok(None),
             Does::Delete => Command::Delete { key: key.clone() },
             Does::TimeLeft => Command::TimeLeft { key: key.clone(), stamp },
-            Does::Set | Does::TrySet => set(PX.parse_positive(time?, b"set", self.shared)?)?,
+            Does::Set | Does::TrySet => set(PX.parse_positive(time?, b"set", self.shared)?.left)?,
             Does::SetAndExpire => set(self.time_left(time?)?)?,
             Does::Add => expire(Expires::Later(added_time(time?)?)),
             Does::Extend | Does::ExtendIfPositive if self.adds => {
@@ -163,7 +163,7 @@ impl LockArguments<'_> {
         if parse_integer(text).is_some_and(|millis| millis <= 0) {
             return Ok(Duration::ZERO);
         }
-        PX.parse_positive(text, b"pexpire", self.shared)
+        Ok(PX.parse_positive(text, b"pexpire", self.shared)?.left)
     }
 }
 

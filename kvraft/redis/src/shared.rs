@@ -18,6 +18,7 @@ use kvraft_store::internal::calls::CallOffer;
 use kvraft_store::slots::slot_of;
 use labgob::Bytes;
 use labrpc::{Instant, Rng};
+use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell, RefMut};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -35,8 +36,8 @@ pub(crate) fn has_command_for_all_keys(commands: &[Command]) -> bool {
     commands.iter().any(|command| command.is_for_all_keys() && !CallOffer::is_for_one_key(command))
 }
 
-/// How the leader's time of day differs from this server's.
-#[derive(Clone, Copy)]
+/// How the time of day that a majority confirms differs from this server's.
+#[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum ClockOffset {
     None,
     Ahead(Duration),
@@ -44,9 +45,9 @@ pub(crate) enum ClockOffset {
 }
 
 impl ClockOffset {
-    pub fn between(own: Duration, leader: Duration) -> Self {
-        let difference = own.abs_diff(leader);
-        if leader > own { Self::Ahead(difference) } else { Self::Behind(difference) }
+    pub fn between(own: Duration, confirmed: Duration) -> Self {
+        let difference = own.abs_diff(confirmed);
+        if confirmed > own { Self::Ahead(difference) } else { Self::Behind(difference) }
     }
 }
 
@@ -89,8 +90,6 @@ pub struct Shared {
     pub(crate) max_batch: Cell<usize>,
     time_of_day: Cell<fn() -> Duration>,
     pub(crate) clock_offset: Cell<ClockOffset>,
-    /// Whether a client has sent `TIME`.
-    pub(crate) is_time_asked: Cell<bool>,
     rng: RefCell<Rng>,
     /// `None` unless the store has groups.
     layout: Cell<Option<Layout>>,
@@ -136,7 +135,6 @@ impl Shared {
             max_batch: Cell::new(MAX_COMMAND),
             time_of_day: Cell::new(|| Duration::ZERO),
             clock_offset: Cell::new(ClockOffset::None),
-            is_time_asked: Cell::new(false),
             rng: RefCell::new(Rng::new(random)),
             layout: Cell::new(None),
             selected: Cell::new(None),
@@ -159,7 +157,7 @@ impl Shared {
         self.time_of_day.set(clock);
     }
 
-    /// Returns the time since 1970 by the leader's clock, as far as this server knows that clock.
+    /// Returns the time since 1970 by the clocks of a majority, as far as this server knows them.
     pub(crate) fn time_of_day(&self) -> Duration {
         let own = self.own_time_of_day();
         match self.clock_offset.get() {

@@ -1,11 +1,13 @@
 //! Reads the times at which keys expire.
 //!
-//! A time of day, as in `EXPIREAT`, becomes a remaining time in the server that takes the command,
-//! so the log has no times of day. `driver/leader_clock.rs` says which clock that server uses.
+//! A time of day, as in `EXPIREAT`, travels as a TTL, with a stamp that says from when that counts.
+//! The leader turns it into the TTL at its own stamp. So the clock of the client's server doesn't
+//! matter, and neither does the way to the leader.
 
 use crate::errors::{NOT_AN_INTEGER, SYNTAX_ERROR};
 use crate::shared::Shared;
 use kvraft_resp::parse_integer;
+use kvraft_rsm::Stamp;
 use kvraft_store::Expires;
 use std::time::Duration;
 
@@ -23,17 +25,14 @@ pub const PX: Times = Times { is_in_seconds: false, is_absolute: false };
 pub const EXAT: Times = Times { is_in_seconds: true, is_absolute: true };
 pub const PXAT: Times = Times { is_in_seconds: false, is_absolute: true };
 
-impl Times {
-    /// Returns how much two times can differ, and still count as equal for `GT` and `LT`. The same
-    /// time of day gives another deadline each time, because the way to the leader varies.
-    pub fn tolerance(self) -> Duration {
-        Duration::from_millis(match self {
-            EXAT => 500,
-            PXAT => 100,
-            _ => 0,
-        })
-    }
+/// A TTL, and the stamp for its command.
+pub struct Ttl {
+    /// Zero if the time is over.
+    pub left: Duration,
+    pub stamp: Stamp,
+}
 
+impl Times {
     /// Returns what the value of an option means, such as that of `EX`. The name must be in upper
     /// case.
     fn from_option(name: &[u8]) -> Option<Self> {
@@ -46,8 +45,8 @@ impl Times {
         }
     }
 
-    /// Returns the time that is left; zero if it is over. `name` is that of the command.
-    pub fn parse(self, text: &[u8], name: &[u8], shared: &Shared) -> Result<Duration, String> {
+    /// Reads a time. `name` is that of the command.
+    pub fn parse(self, text: &[u8], name: &[u8], shared: &Shared) -> Result<Ttl, String> {
         let number = parse_integer(text).ok_or(NOT_AN_INTEGER)?;
         let factor = if self.is_in_seconds { 1000 } else { 1 };
         let millis = number.checked_mul(factor).ok_or_else(|| invalid(name))?;
@@ -57,16 +56,15 @@ impl Times {
             return Err(invalid(name));
         }
         let time = Duration::from_millis(millis.try_into().unwrap_or(0));
-        Ok(if self.is_absolute { time.saturating_sub(shared.time_of_day()) } else { time })
+        if !self.is_absolute {
+            return Ok(Ttl { left: time, stamp: Stamp::default() });
+        }
+        let from = time.min(shared.time_of_day());
+        Ok(Ttl { left: time.saturating_sub(from), stamp: Stamp::counting_from(from) })
     }
 
     /// Like `parse`, but the number must be greater than 0.
-    pub fn parse_positive(
-        self,
-        text: &[u8],
-        name: &[u8],
-        shared: &Shared,
-    ) -> Result<Duration, String> {
+    pub fn parse_positive(self, text: &[u8], name: &[u8], shared: &Shared) -> Result<Ttl, String> {
         let time = self.parse(text, name, shared)?;
         if text == b"0" || text.starts_with(b"-") { Err(invalid(name)) } else { Ok(time) }
     }
@@ -102,17 +100,20 @@ impl<'a> ExpiryOption<'a> {
         Ok(())
     }
 
-    /// Returns what the option means. `name` is that of the command.
+    /// Returns what the option means, and the stamp for its command. `name` is that of the command.
     pub fn parse(
         self,
         without_time: Expires,
         name: &[u8],
         shared: &Shared,
-    ) -> Result<Option<Expires>, String> {
+    ) -> Result<Option<(Expires, Stamp)>, String> {
         Ok(match self {
             Self::Missing => None,
-            Self::WithoutTime => Some(without_time),
-            Self::Time(times, time) => Some(Expires::In(times.parse_positive(time, name, shared)?)),
+            Self::WithoutTime => Some((without_time, Stamp::default())),
+            Self::Time(times, time) => {
+                let Ttl { left, stamp } = times.parse_positive(time, name, shared)?;
+                Some((Expires::In(left), stamp))
+            }
         })
     }
 }

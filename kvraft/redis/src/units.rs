@@ -6,7 +6,8 @@
 //! replica or an older leader, that is a read of no keys.
 
 use kvraft_rsm::internal::Envelope;
-use kvraft_store::Command;
+use kvraft_store::internal::calls::Mode;
+use kvraft_store::{Command, Response};
 
 /// Returns the marker for units with these numbers of commands.
 pub fn marker(lengths: &[usize]) -> Command {
@@ -48,5 +49,22 @@ impl<'a> Iterator for Units<'a> {
         let unit = longest.chunk_by(|a, b| !a.has_call() && !b.has_call()).next()?;
         self.rest = &self.rest[unit.len()..];
         Some(unit)
+    }
+}
+
+/// Returns the mode of a call, or that of the last call in a transaction.
+pub fn mode_of(command: &Command) -> Option<Mode> {
+    match command {
+        Command::Call(call) => Some(call.mode),
+        Command::When { then, .. } => mode_of(then.last()?),
+        _ => None,
+    }
+}
+
+/// Returns the response to the call that [`mode_of`] finds.
+pub fn last_response(responses: &[Response]) -> Option<&Response> {
+    match responses.last()? {
+        Response::All(all) => all.last(),
+        response => Some(response),
     }
 }

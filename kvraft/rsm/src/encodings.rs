@@ -13,7 +13,7 @@
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |
 //! | a [`ChangeRequest`] among a gateway's recorded calls | the variant after those of `GatewayCall` |
-//! | [`ExecutionResults`], `Gateway::shorten_log`, `step_down`, `share_capacity`, `expire_writes` and a `StallCall` among them | the six variants after that |
+//! | [`ExecutionResults`], `Gateway::shorten_log`, `step_down`, `share_capacity`, `expire_writes`, a `StallCall` and a `TimeCall` among them | the seven variants after that |
 //! | a part or a state with collections; the rest of a server's memory | [`NO_NUMBER`] comes first |
 //! | [`SessionId::OWN`] | client 0, since `u64::MAX` |
 //! | `NoAnswer::UNDECODABLE` | `Superseded`, which the latest operation of a session never is |
@@ -47,6 +47,7 @@ pub(crate) const STEP_DOWN_CALL: u8 = 9;
 pub(crate) const CAPACITY_CALL: u8 = 10;
 pub(crate) const EXPIRE_CALL: u8 = 11;
 pub(crate) const STALL_CALL: u8 = 12;
+pub(crate) const TIME_CALL: u8 = 13;
 
 pub(crate) use labgob::internal::NO_NUMBER;
 
@@ -83,6 +84,7 @@ impl Envelope {
             (Self::ROLL_CALL, ..) => f.write_str("RollCall"),
             (Self::WANTED, ..) => f.write_str("Wanted"),
             (Self::LOAD, ..) => f.write_str("Load"),
+            (Self::CLOCK, ..) => f.write_str("Clock"),
             (Self::CAPACITY, Ok(bytes), _) => write!(f, "Capacity({bytes})"),
             (Self::CATCH_UP, _, Ok(notice)) => write!(f, "{notice:?}"),
             (Self::REPORT, ..) => write!(f, "ProgramReport({:?})", self.body),
@@ -134,7 +136,11 @@ impl PartMessage {
             Self::Part { set: ENVELOPES, number, .. } => {
                 matches!(
                     *number,
-                    Envelope::BUSY | Envelope::ROLL_CALL | Envelope::WANTED | Envelope::LOAD
+                    Envelope::BUSY
+                        | Envelope::ROLL_CALL
+                        | Envelope::WANTED
+                        | Envelope::LOAD
+                        | Envelope::CLOCK
                 )
             }
             _ => self

@@ -97,6 +97,10 @@ impl Envelope {
     /// see `pace.rs` of `kvraft-host`. It needs no level. Added in version 0.8.0.
     pub const LOAD: u32 = 14;
 
+    /// A message in which servers compare their clocks: see `driver/clocks.rs` of `kvraft-redis`.
+    /// It needs no level.
+    pub const CLOCK: u32 = 15;
+
     /// Encodes a body.
     pub fn new(kind: u32, body: &impl Serialize) -> Self {
         Self { kind, body: labgob::encode(body).into() }

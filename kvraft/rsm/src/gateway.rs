@@ -5,6 +5,7 @@ mod internal;
 mod pending;
 mod recording;
 mod stalls;
+mod time_of_day;
 
 pub use recording::GatewayCall;
 

@@ -1,7 +1,7 @@
 //! What the services of this workspace tell a server, beyond the methods of [`Service`].
 
 use super::turns::{Ask, Claim};
-use super::{ClientId, Service};
+use super::{ClientId, Service, Stamp};
 
 /// The value of [`Service::HOOKS`]. Begin with [`NONE`](Self::NONE), or with
 /// [`FORWARDED`](Self::FORWARDED) in a service that wraps another one.
@@ -28,6 +28,12 @@ pub struct Hooks<S: Service> {
     pub growth: fn(&S, &S::Op) -> usize,
     /// Returns whether the state is below its limit, and this many bytes would take it there.
     pub would_fill: fn(&S, usize) -> bool,
+
+    // ---- the time of day ---------------------------------------------------------------------
+    /// The level of the operation that tells the service the time of day, if it has one.
+    pub time_of_day_level: Option<u16>,
+    /// Does what [`Service::stamp`] does, and may use the time of day that the state knows.
+    pub stamp: fn(&S, &mut S::Op, Stamp),
 
     // ---- turns -------------------------------------------------------------------------------
     /// Returns the turn for which an operation asks.
@@ -75,6 +81,8 @@ impl<S: Service> Hooks<S> {
         abandoned: |_, _| None,
         growth: |_, _| 0,
         would_fill: |_, _| false,
+        time_of_day_level: None,
+        stamp: |_, op, stamp| S::stamp(op, stamp),
         asks_for_turn: |_| None,
         ends_turn: |_| true,
         disturbs: |_, _| false,
@@ -98,6 +106,8 @@ pub trait Wrapper: Service {
     fn inner_mut(&mut self) -> &mut Self::Inner;
     /// Returns the operation that it gets.
     fn inner_op(op: &Self::Op) -> &<Self::Inner as Service>::Op;
+    /// Returns that operation, to change it.
+    fn inner_op_mut(op: &mut Self::Op) -> &mut <Self::Inner as Service>::Op;
     /// Wraps its reply.
     fn outer_reply(reply: <Self::Inner as Service>::Reply) -> Self::Reply;
 }
@@ -116,6 +126,8 @@ impl<W: Wrapper> Hooks<W> {
         },
         growth: |it, op| (W::Inner::HOOKS.growth)(it.inner(), W::inner_op(op)),
         would_fill: |it, bytes| (W::Inner::HOOKS.would_fill)(it.inner(), bytes),
+        time_of_day_level: W::Inner::HOOKS.time_of_day_level,
+        stamp: |it, op, stamp| (W::Inner::HOOKS.stamp)(it.inner(), W::inner_op_mut(op), stamp),
         asks_for_turn: |op| (W::Inner::HOOKS.asks_for_turn)(W::inner_op(op)),
         ends_turn: |op| (W::Inner::HOOKS.ends_turn)(W::inner_op(op)),
         disturbs: |op, claim| (W::Inner::HOOKS.disturbs)(W::inner_op(op), claim),

@@ -417,6 +417,10 @@ impl<S: Service> Wrapper for Once<S> {
         &op.op
     }
 
+    fn inner_op_mut(op: &mut Self::Op) -> &mut S::Op {
+        &mut op.op
+    }
+
     fn outer_reply(reply: S::Reply) -> Self::Reply {
         Ok(reply)
     }

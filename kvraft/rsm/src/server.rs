@@ -28,6 +28,7 @@ mod roll_call;
 mod room;
 mod status;
 mod ticks;
+mod time_of_day;
 
 pub(crate) use members::Control;
 pub use parts::{CatchUp, CatchUpStage, Manifest, PartMessage, level_of_state};
@@ -249,6 +250,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             if self.has_stopped() {
                 return;
             }
+            self.check_time_wait();
             let has_proposed =
                 self.advance_writes(cx) | self.serve_reads(cx) | self.advance_turns(cx);
             if !self.update_leadership(cx) && !has_proposed {
@@ -279,6 +281,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         // Entries of an earlier term might never be committed, so their clients must retry at once.
         // No reads should be left here: Raft cancels those itself, with a hint to the new leader.
         self.cancel_requests(cx);
+        self.doubt_time_of_day();
         // A leader commits entries of earlier terms only together with one of its own (the paper,
         // section 5.4.2). Without this no-op, those entries would have to wait for a client's
         // request.
@@ -327,7 +330,8 @@ impl<S: Service, R: Consensus> Process for Server<S, R> {
                 }
                 PeerMessage::Envelope(envelope)
                     if envelope.kind == Envelope::REPORT && self.host == Host::Program
-                        || envelope.kind == Envelope::LOAD && self.host.is_paced() =>
+                        || envelope.kind == Envelope::LOAD && self.host.is_paced()
+                        || envelope.kind == Envelope::CLOCK && self.ticks.has_driver =>
                 {
                     self.reports.push((from, envelope));
                 }

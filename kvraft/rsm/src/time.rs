@@ -35,6 +35,25 @@ impl Stamp {
     pub const fn term(self) -> Term {
         self.term
     }
+
+    /// Returns for how long the leader had led.
+    pub const fn led_for(self) -> Duration {
+        self.led_for
+    }
+}
+
+/// For the store's requests. No leader has the term 0, and an older leader overwrites any stamp.
+#[doc(hidden)]
+impl Stamp {
+    /// Creates the stamp of a request whose durations count from this time since 1970.
+    pub const fn counting_from(time_of_day: Duration) -> Self {
+        Self::new(Term::new(0), time_of_day)
+    }
+
+    /// Returns the time of [`counting_from`](Self::counting_from), or `None` for any other stamp.
+    pub fn counts_from(self) -> Option<Duration> {
+        (self.term == Term::new(0) && !self.led_for.is_zero()).then_some(self.led_for)
+    }
 }
 
 /// The time in a cluster: the time of the last stamp by an earlier leader, plus how long the
@@ -119,13 +138,26 @@ impl ClusterClock {
     /// ```
     #[must_use]
     pub fn for_new_cluster(&self) -> Self {
-        Self { now: self.now, ..Self::default() }
+        Self { now: self.now, term_began: self.now, ..Self::default() }
     }
 }
 
-/// For the store, whose databases move between clusters with their clocks.
+/// For the store, whose clocks catch up after an outage, and move with their databases.
 #[doc(hidden)]
 impl ClusterClock {
+    /// Returns the stamp that the present time belongs to.
+    pub fn last_stamp(&self) -> Stamp {
+        Stamp::new(self.term, self.now.saturating_sub(self.term_began).saturating_add(self.offset))
+    }
+
+    /// Advances to the time of a stamp, and further if less than `passed` goes by in that way.
+    pub fn catch_up(&mut self, stamp: Stamp, passed: Duration) {
+        let least = self.now.saturating_add(passed);
+        let missed = least.saturating_sub(self.advance(stamp));
+        self.term_began += missed;
+        self.now += missed;
+    }
+
     /// Goes on from the time of another cluster's clock, at the moment of a stamp. Without the
     /// offset, a leader that has led for ten days would add these.
     pub fn resume(&mut self, now: Duration, stamp: Stamp) {

@@ -54,7 +54,7 @@ impl Dispatch<Store> for StoreDispatch {
     ) {
         let command = match once {
             Some(_) => command,
-            None => self.driver.on_start(server, cx, session, command),
+            None => self.driver.on_start(session, command),
         };
         self.groups.member.start(server, cx, session, command, once);
     }

@@ -167,7 +167,8 @@ pub enum Command {
     /// counts as 0. Returns the new value as [`Response::Value`]: without an exponent, and with 17
     /// decimals at most.
     ///
-    /// The sum is computed with 64 bits, so about 15 digits are exact.
+    /// The program `kvraft` adds up to 38 digits exactly. Other stores compute with 64 bits, so
+    /// about 15 digits are exact.
     AddFloat {
         /// The key.
         key: Bytes,
@@ -219,6 +220,30 @@ pub enum Command {
         /// The command.
         command: Box<Command>,
     },
+    /// Tells the time of day at a stamp: see `calendar.rs`. It is never a request.
+    #[doc(hidden)]
+    TimeOfDay { time: TimeOfDay, stamp: Stamp },
+}
+
+/// The time since 1970, as far as the clocks of a majority confirm it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct TimeOfDay {
+    /// A majority of the clocks has reached this time.
+    pub earliest: Duration,
+    /// A majority of the clocks hasn't passed this time.
+    pub latest: Duration,
+}
+
+impl TimeOfDay {
+    /// The level of [`Command::TimeOfDay`].
+    pub const LEVEL: u16 = 5;
+
+    /// Returns the time of day after more time has passed.
+    #[must_use]
+    pub fn after(self, passed: Duration) -> Self {
+        let earliest = self.earliest.saturating_add(passed);
+        Self { earliest, latest: self.latest.saturating_add(passed) }
+    }
 }
 
 /// A condition of [`Command::Set`].

@@ -8,6 +8,7 @@
 //!
 //! A store without such a database saves what version 0.4.0 does.
 
+use super::calendar::{self, Calendar};
 use super::calls::{Effect, ExecutorLink};
 use super::group::{Incoming, Membership};
 use super::values::{DATABASE_MARK, Head, ResponseBudget};
@@ -116,7 +117,7 @@ impl Store {
     /// Begins to save all databases as they are now.
     pub(super) fn freeze_databases(&mut self) -> Heads {
         self.values.freeze();
-        let mut heads = Heads::default();
+        let mut heads = Heads { calendar: self.calendar, ..Heads::default() };
         for (number, values) in &mut self.databases.further {
             values.freeze();
             heads.further.insert(*number, values.head().unwrap_or_default());
@@ -139,6 +140,7 @@ impl Store {
             self.databases.extras.insert(number, extras);
             self.database_for_write(number).set_clock_offset(clock_offset);
         }
+        self.set_calendar(heads.calendar);
     }
 }
 
@@ -239,10 +241,11 @@ impl Databases {
 /// left out if it is empty:
 ///
 /// ```text
-/// | 255, 255, extras | 255, further |
+/// | 255, 255, 255, calendar | 255, 255, extras | 255, further |
 /// ```
 #[derive(Default)]
 pub(super) struct Heads {
+    calendar: Option<Calendar>,
     /// Each with the offset of its database's clock.
     extras: BTreeMap<u8, (Extras, Duration)>,
     further: BTreeMap<u8, Head>,
@@ -251,6 +254,9 @@ pub(super) struct Heads {
 impl Heads {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
+        if let Some(calendar) = &self.calendar {
+            labgob::encode_into(&([NO_NUMBER; 3], calendar), &mut bytes);
+        }
         if !self.extras.is_empty() {
             labgob::encode_into(&(NO_NUMBER, NO_NUMBER, &self.extras), &mut bytes);
         }
@@ -263,6 +269,11 @@ impl Heads {
     /// Returns the heads at the beginning of a first part, and the bytes after them.
     pub fn decode(mut part: &[u8]) -> Result<(Self, &[u8]), labgob::Error> {
         let mut heads = Self::default();
+        if let [NO_NUMBER, NO_NUMBER, NO_NUMBER, rest @ ..] = part {
+            let calendar;
+            (calendar, part) = labgob::decode_prefix(rest)?;
+            heads.calendar = Some(calendar);
+        }
         if let [NO_NUMBER, NO_NUMBER, rest @ ..] = part {
             (heads.extras, part) = labgob::decode_prefix(rest)?;
         }
@@ -276,13 +287,26 @@ impl Heads {
         Ok((heads, part))
     }
 
-    pub fn for_new_cluster(mut self) -> Self {
-        for head in self.further.values_mut() {
-            head.clock = head.clock.for_new_cluster();
+    /// Adds database 1, unless there are further databases or groups with whole ones.
+    pub fn enable_databases(&mut self) {
+        if self.further.is_empty() && self.extras.is_empty() {
+            self.further.insert(1, Head::default());
         }
+    }
+
+    /// Detaches the clocks from the cluster that saved them. `first` is the head of database 0.
+    pub fn detach(&mut self, first: Option<&mut Head>) {
+        let further = self.further.iter_mut().map(|(number, head)| (*number, head));
+        let mut clocks = Vec::new();
+        for (number, head) in first.map(|head| (0, head)).into_iter().chain(further) {
+            if let Some((_, offset)) = self.extras.get(&number) {
+                head.clock.set_offset(*offset);
+            }
+            clocks.push(&mut head.clock);
+        }
+        calendar::detach(&mut self.calendar, &mut clocks);
         for (_, clock_offset) in self.extras.values_mut() {
             *clock_offset = Duration::ZERO;
         }
-        self
     }
 }

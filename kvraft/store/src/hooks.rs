@@ -1,6 +1,7 @@
 //! What the store tells its server about executions, long commands, its limit, turns and groups.
 
 use super::calls::Effect;
+use super::command::TimeOfDay;
 use super::group::GroupOp;
 use super::offer::CallOffer;
 use super::values::{Draft, Value};
@@ -15,6 +16,8 @@ pub const HOOKS: Hooks<Store> = Hooks {
     abandoned,
     growth,
     would_fill,
+    stamp: |store, command, stamp| command.stamp_at(stamp, store.time_of_day(stamp)),
+    time_of_day_level: Some(TimeOfDay::LEVEL),
     asks_for_turn: |command| turns::asked_turn(command.split_database().1),
     ends_turn: |command| turns::compares_versions(command.split_database().1),
     disturbs: turns::disturbs,

@@ -10,6 +10,7 @@
 //! The same holds for the variants `Command::Call`, `Command::Done` and `Command::Large`, and for
 //! the hidden methods of `Command` at the end of `properties.rs`.
 
+pub use super::command::TimeOfDay;
 pub use super::group::op::{IndexProgress, Receipt, Walked, limit_for_moves};
 pub use super::group::pin::{Pin, PinRefusal, describe_route};
 pub use super::limited::DatabaseLimit;

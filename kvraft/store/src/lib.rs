@@ -30,6 +30,8 @@
     allow(dead_code, unused_imports, rustdoc::broken_intra_doc_links)
 )]
 
+#[cfg(any(feature = "whole", not(feature = "values")))]
+mod calendar;
 mod calls;
 mod command;
 #[cfg(any(feature = "whole", not(feature = "values")))]
@@ -128,6 +130,8 @@ pub struct Store {
     max_data: Option<usize>,
     #[serde(skip)]
     stage: group::Stage,
+    #[serde(skip)]
+    calendar: Option<calendar::Calendar>,
     #[serde(skip)]
     executor: calls::ExecutorLink,
 }

@@ -6,14 +6,16 @@
 #[cfg(doc)]
 use super::MAX_COMMAND;
 use super::calls::{self, Call};
+use super::command::TimeOfDay;
 use super::group::op::{self as group, GroupOp};
 use super::large;
 use super::values::KEYS_AT_ONCE;
-use super::{Command, Existing, Failure, MAX_VALUE, OVERHEAD, Response};
+use super::{Command, Existing, Expires, Failure, MAX_VALUE, OVERHEAD, Response};
 use crate::slots::{Slot, slot_of};
 use kvraft_rsm::Stamp;
 use labgob::Bytes;
 use std::slice;
+use std::time::Duration;
 
 /// The largest encoding of a deletion while disks are full: 2 MiB. The log can't take many longer
 /// ones then.
@@ -192,6 +194,7 @@ impl Command {
                 let extra_bytes = effects.len() * EFFECT_COST;
                 Properties { extra_bytes, ..at(stamp, new(NoKey, Stores, calls::LEVEL, 0)) }
             }
+            Self::TimeOfDay { stamp, .. } => at(stamp, new(NoKey, Frees, TimeOfDay::LEVEL, 0)),
             Self::Large(command) | Self::In { command, .. } => {
                 let commands = slice::from_ref(&**command);
                 new(Commands { expected: &[], versions: &[], commands }, Reads, large::LEVEL, 0)
@@ -200,13 +203,26 @@ impl Command {
     }
 
     /// Stores the time in the command and in those that it contains, if they have a field for it.
-    #[expect(clippy::missing_panics_doc, reason = "only a bug of the store panics")]
     pub fn stamp(&mut self, now: Stamp) {
+        self.stamp_at(now, None);
+    }
+
+    /// Does what [`stamp`](Self::stamp) does. With the time of day at that stamp, it also lets a
+    /// TTL that [counts from another time](Stamp::counting_from) count from now.
+    #[doc(hidden)]
+    pub fn stamp_at(&mut self, now: Stamp, time_of_day: Option<Duration>) {
         let (stamp, commands): (_, &mut [_]) = match self {
+            Self::SetFor { stamp, expires, .. } | Self::Expire { stamp, expires, .. } => {
+                if let (Expires::In(left), Some(from), Some(time_of_day)) =
+                    (expires, stamp.counts_from(), time_of_day)
+                {
+                    *left = from.saturating_add(*left).saturating_sub(time_of_day);
+                }
+                (Some(stamp), &mut [])
+            }
             Self::Tick(stamp)
-            | Self::SetFor { stamp, .. }
-            | Self::Expire { stamp, .. }
             | Self::Done { stamp, .. }
+            | Self::TimeOfDay { stamp, .. }
             | Self::TimeLeft { stamp, .. } => (Some(stamp), &mut []),
             Self::All(commands) => (None, commands),
             Self::Large(command) | Self::In { command, .. } => {
@@ -227,7 +243,7 @@ impl Command {
             *stamp = now;
         }
         for command in commands {
-            command.stamp(now);
+            command.stamp_at(now, time_of_day);
         }
     }
 

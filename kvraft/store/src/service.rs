@@ -1,5 +1,6 @@
 //! The store as a replicated service.
 
+use crate::command::TimeOfDay;
 use crate::group::{self, GroupOp, Stage, UNANSWERED};
 use crate::snapshot::FirstPart;
 use crate::values::{DATABASE_MARK, ResponseBudget};
@@ -63,6 +64,10 @@ impl Service for Store {
                     return Outcome::Done(Response::Stored);
                 }
             }
+            Command::TimeOfDay { time, stamp } => {
+                self.on_time_of_day(*time, *stamp);
+                return Outcome::Done(Response::Stored);
+            }
             _ if !self.takes_unrouted(command) => return Outcome::Refused(UNANSWERED),
             _ => {}
         }
@@ -91,7 +96,7 @@ impl Service for Store {
     }
 
     fn is_idempotent(command: &Command) -> bool {
-        matches!(command, Command::Tick(_))
+        matches!(command, Command::Tick(_) | Command::TimeOfDay { .. })
     }
 
     fn stamp(command: &mut Command, stamp: Stamp) {
@@ -123,7 +128,7 @@ impl Service for Store {
     }
 
     fn level(&self) -> u16 {
-        large::LEVEL
+        TimeOfDay::LEVEL
     }
 
     #[inline]
@@ -144,8 +149,8 @@ impl Service for Store {
     }
 
     fn refuses(&self, command: &Command) -> Option<Response> {
-        // Only the leader makes a `Done`. From a client, it could change anything unchecked.
-        let is_forged = command.effects().is_some();
+        // Only the leader makes these. From a client, they could change anything unchecked.
+        let is_forged = command.effects().is_some() || matches!(command, Command::TimeOfDay { .. });
         let lacks_executor = !self.executor.is_present && command.has_call();
         // Each database has the fixed limit, so their sum could exceed a snapshot's.
         let lacks_databases = self.max_data.is_none() && command.level() >= large::LEVEL;

@@ -6,7 +6,7 @@
 //!
 //! | form | sections, in their order | present |
 //! |---|---|---|
-//! | first part | 255, and the [`Heads`] | with databases above 0, or whole databases in groups |
+//! | first part | 255, and the [`Heads`] | with a time of day, databases above 0, or whole databases in groups |
 //! | | the [`Sessions`] | always |
 //! | | the [`Head`] of database 0 | if it is [in use](crate::Values::head), or a stage follows |
 //! | | the [`Stage`] | unless it is [`Stage::Alone`] |
@@ -17,13 +17,13 @@
 //! | | the stage | unless it is [`Stage::Alone`] |
 //! | whole, in parts | 255, and the list of all parts | always |
 //!
-//! A whole state is plain unless the store has collections, long strings, databases above 0, or
-//! groups with a whole database 0.
+//! A whole state is plain unless the store has collections, long strings, databases above 0, a
+//! time of day, or groups with a whole database 0.
 
 use crate::databases::Heads;
 use crate::group::Stage;
 use crate::values::Head;
-use crate::{MAX_PAGE, Response, Store};
+use crate::{MAX_PAGE, Response, Store, calendar};
 use kvraft_rsm::{Service, Sessions};
 use labgob::Bytes;
 use labgob::internal::NO_NUMBER;
@@ -78,10 +78,7 @@ impl<'a> FirstPart<'a> {
 
     /// Detaches the clocks and the group from the cluster that saved them.
     pub fn for_new_cluster(mut self) -> Self {
-        self.heads = self.heads.for_new_cluster();
-        if let Some(head) = &mut self.head {
-            head.clock = head.clock.for_new_cluster();
-        }
+        self.heads.detach(self.head.as_mut());
         if let Stage::Member(membership) = self.stage.to_mut() {
             membership.detach();
         }
@@ -109,12 +106,9 @@ impl Store {
     /// Does the same to the first part of a snapshot, unless that names further databases.
     #[inline]
     pub fn first_part_with_databases(part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
-        if Heads::decode(part)?.1.len() < part.len() {
-            return Ok(part.into());
-        }
-        let mut store = Self::default();
-        store.enable_databases();
-        Ok([&store.freeze_databases().encode(), part].concat())
+        let (mut heads, rest) = Heads::decode(part)?;
+        heads.enable_databases();
+        Ok([&heads.encode(), rest].concat())
     }
 
     /// Makes a database number 0, and drops all others and the groups.
@@ -122,14 +116,18 @@ impl Store {
     pub fn keep_only(&mut self, database: u8) {
         let mut values = std::mem::take(self.database_for_write(database));
         values.end_index();
-        *self = Self { values, max_data: self.max_data, ..Self::default() };
+        let Self { max_data, mut calendar, .. } = *self;
+        calendar::detach(&mut calendar, &mut [values.clock_mut()]);
+        *self = Self { values, max_data, ..Self::default() };
+        self.set_calendar(calendar);
     }
 }
 
 impl Store {
     pub(super) fn save_whole(&self) -> Vec<u8> {
         let has_only_strings = self.values.collections() == 0 && self.values.long_strings == 0;
-        if !has_only_strings || !self.databases.is_empty() || self.has_whole_layout() {
+        let has_heads = !self.databases.is_empty() || self.calendar.is_some();
+        if !has_only_strings || has_heads || self.has_whole_layout() {
             let mut copy = self.clone();
             let parts =
                 std::iter::successors(Some(copy.first_part()), |_| copy.next_part(MAX_PAGE));
@@ -156,6 +154,7 @@ impl Store {
             loaded.values = self.values.with_map(map).map_err(labgob::Error::Invalid)?;
             let stage = decode_stage(loaded.values.load_rest(rest)?)?;
             loaded.set_stage(stage);
+            loaded.set_calendar(None);
         }
         loaded.executor.on_gap();
         *self = loaded;

@@ -114,6 +114,8 @@ pub struct Values {
     pub(super) expiries: u64,
     /// Which keys this server may evict. Only they are in the map's order of use.
     policy: Policy,
+    /// Whether [`Command::AddFloat`] is exact, as it is once the log has an entry of level 5.
+    pub(super) adds_exactly: bool,
 }
 
 type Replaced = (KeyMap<Value>, Deadlines);
@@ -156,12 +158,14 @@ impl Values {
             backlog: None,
             expiries: 0,
             policy: Policy::NoEviction,
+            adds_exactly: false,
         }
     }
 
-    /// Returns no keys, under the same limit and policy as `self` has.
+    /// Returns no keys, under the same limit and rules as `self` has.
     pub(super) fn emptied(&self) -> Self {
-        Self { policy: self.policy, ..Self::with_max_size(self.max_size) }
+        let Self { policy, adds_exactly, max_size, .. } = *self;
+        Self { policy, adds_exactly, ..Self::with_max_size(max_size) }
     }
 
     /// Begins a new order of use, for the keys that a policy may evict.
@@ -441,6 +445,10 @@ impl Table for Values {
 
     fn clock(&self) -> &ClusterClock {
         &self.deadlines.clock
+    }
+
+    fn adds_exactly(&self) -> bool {
+        self.adds_exactly
     }
 
     #[inline]

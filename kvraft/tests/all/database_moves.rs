@@ -107,7 +107,7 @@ impl<'a> Move<'a> {
     }
 
     fn parcel(&mut self, bytes: usize) -> GroupOp {
-        self.copy.next_parcel(self.from, bytes, bytes)
+        self.copy.next_parcel(self.from, bytes, bytes, Stamp::default())
     }
 
     /// Sends a parcel, and returns whether the copy is complete.
@@ -128,7 +128,7 @@ impl<'a> Move<'a> {
     fn deliver(&mut self) {
         assert!((0..10_000).any(|_| self.send(100)), "the copy doesn't end");
         let group = self.from.membership().unwrap();
-        let keys = group.parcel(self.from.values(), SLOT, None, (100, 0));
+        let keys = group.parcel(self.from.values(), SLOT, None, (100, 0), Stamp::default());
         apply_at(self.to, GroupOp::Take(keys), self.times[1]).unwrap();
         assert!(self.to.serves(DATABASE));
     }

@@ -71,7 +71,7 @@ pub fn give(from: &mut Store, to: &mut Store, number: u64) {
 }
 
 pub fn parcel(from: &Store, after: Option<Bytes>, bytes: usize) -> Parcel {
-    from.membership().unwrap().parcel(from.values(), SLOT, after, (bytes, 0))
+    from.membership().unwrap().parcel(from.values(), SLOT, after, (bytes, 0), Stamp::default())
 }
 
 /// Moves the slot. The old owner does one entry of forgetting.

@@ -3,6 +3,7 @@
 
 mod blob;
 mod bytes;
+mod calendar;
 mod cluster;
 mod database_moves;
 mod databases;

@@ -28,6 +28,8 @@ pub enum Kind {
     Clerks,
     /// Caches, and cases of the first four kinds, in which a database has a limit.
     Eviction,
+    /// Keys with deadlines, through outages, restores and moves.
+    Time,
 }
 
 impl From<bool> for Kind {
@@ -65,6 +67,10 @@ pub struct Case {
     pub(crate) faults: Plan,
     /// Each begins at its time, or when the one before has ended.
     pub(crate) changes: Vec<(u64, Change)>,
+    /// The outages after which the only group is a new cluster, with a backup of its disks. Each
+    /// is the time of a fault that restarts the first server.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) restores_ms: Vec<u64>,
     pub(crate) clients: Vec<Vec<Pipeline>>,
     /// The clients take these in turn, and select them on each connection. If there are any, the
     /// store gets further databases at its start.
@@ -138,6 +144,11 @@ pub struct Limits {
     /// How far each server's time of day is ahead of that of the server before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_skew_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wrong_clock: Option<WrongClock>,
+    /// Whether the servers are built without the feature `types`, and so have the fixed limits.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_types: bool,
     /// The size of the parcels in which slots and databases move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parcel_bytes: Option<usize>,
@@ -162,6 +173,18 @@ pub struct Limits {
     /// The CPU time of each request. Only measurements set it.
     #[serde(skip)]
     pub request_micros: Option<u32>,
+}
+
+/// The one server of each group whose time of day is wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WrongClock {
+    /// Its place in the group.
+    pub server: usize,
+    /// Negative if it is behind.
+    pub ahead_ms: i64,
+    /// When it is set wrong, counted from the boot of the servers.
+    pub from_ms: u64,
 }
 
 /// The `--database-limit` of one database.
@@ -363,6 +386,12 @@ impl Case {
         }
         if self.limits.piece_bytes.is_some_and(|it| !(1..=Sizes::REAL.piece).contains(&it)) {
             return Err(format!("piece_bytes must be from 1 to {}", Sizes::REAL.piece));
+        }
+        if self.limits.wrong_clock.is_some() && servers < 3 {
+            return Err("a wrong clock needs three servers, so that a majority is right".into());
+        }
+        if !self.restores_ms.is_empty() && groups > 1 {
+            return Err("a case with restores has one group".into());
         }
         let has_clerks = !self.clerk_timeouts_ms.is_empty();
         if !has_clerks && !self.clerks.is_default() {

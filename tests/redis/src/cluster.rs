@@ -10,6 +10,7 @@ mod disk;
 mod gauges;
 mod killer;
 mod pace;
+mod restore;
 mod sampling;
 mod scale;
 mod server;
@@ -19,6 +20,7 @@ mod types;
 mod wires;
 
 pub use clerks::events::CLERK_EVENTS;
+pub use restore::RESTORED;
 pub use scale::count_puts;
 pub use sockets::BOUND;
 pub use wires::OCCUPIED_LINK;
@@ -163,6 +165,9 @@ impl<'a> Cluster<'a> {
         let end = start + Duration::from_millis(case.fault_phase_ms);
         for (at, fault) in &case.faults.0 {
             self.run_to(end.min(start + at.since(SimTime::ZERO)))?;
+            if case.restores_ms.contains(&(at.as_nanos() / 1_000_000)) {
+                self.restore();
+            }
             match *fault {
                 Fault::Restart { node } => self.replace_lost_disk(node),
                 Fault::SyncTime { node, each: HANG } => self.hanging = Some(node),

@@ -8,6 +8,7 @@ mod freezes;
 mod large;
 mod limits;
 mod moves;
+mod time;
 mod types;
 
 use crate::case::{Case, Change, ClerkOptions, Ending, Kind, Layout, Limits, Pipeline, Streams};
@@ -30,8 +31,12 @@ fn at(millis: u64) -> SimTime {
 
 /// Returns the case of a kind for a seed.
 pub fn draw(seed: u64, kind: impl Into<Kind>) -> Case {
-    let mut case = without_freeze(seed, kind.into());
-    freezes::maybe_add(&mut case);
+    let kind = kind.into();
+    let mut case = without_freeze(seed, kind);
+    if kind != Kind::Time {
+        freezes::maybe_add(&mut case);
+    }
+    time::maybe_add_wrong_clock(&mut case, kind);
     case
 }
 
@@ -63,6 +68,7 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
         fault_phase_ms: pick(rng, &[300, 1_000, 2_000, 6_000]),
         faults: Plan::default(),
         changes: Vec::new(),
+        restores_ms: Vec::new(),
         clients: Vec::new(),
         databases: Vec::new(),
         layout: Layout::Strings,
@@ -74,6 +80,7 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
         Kind::Strings => {}
         Kind::Clerks => return clerks::draw(rng, seed),
         Kind::Eviction => return limits::draw(rng, seed),
+        Kind::Time => return time::fill(rng, case),
         Kind::Types => return with_types(rng, case, is_quiet),
         Kind::Moves => return moves::fill(rng, case, is_quiet),
         Kind::Combined => return combined::fill(rng, case),
@@ -102,6 +109,7 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
     }
     if seed % LARGE_EVERY == LARGE_EVERY - 1 {
         large::fill(rng, &mut case, seed / LARGE_EVERY);
+        case.limits.lacks_types = true;
     } else {
         case.clients = clients(rng, &case, if has_stragglers { 3 } else { 1 + seed % 4 });
     }

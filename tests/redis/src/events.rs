@@ -98,6 +98,10 @@ const COMBINED: &[&str] = &[
 const WITH_EVICTION: &[&str] =
     &["evicts keys", "OOM command not allowed: the store", "database is copied", EXEC_DONE];
 
+/// What cases with deadlines must reach.
+const WITH_TIME: &[&str] =
+    &[crate::cluster::RESTORED, "database is copied", "slots have arrived", "PEXPIREAT", "PTTL"];
+
 const MESSAGE: &str = "message";
 const DISMISSED: &str = "server closes a waiter or a subscriber";
 const EXEC_DONE: &str = "EXEC";
@@ -113,6 +117,9 @@ pub fn all(kind: Kind) -> Vec<&'static str> {
     }
     if kind == Kind::Eviction {
         return WITH_EVICTION.into();
+    }
+    if kind == Kind::Time {
+        return WITH_TIME.into();
     }
     let others = [EXEC_DONE, EXEC_PREVENTED, REPEATED, RESP3, UNANSWERED];
     if kind != Kind::Strings {

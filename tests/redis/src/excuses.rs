@@ -55,7 +55,7 @@ excuses! {
     LostServer: "a pop may lose its element: its server crashes or hangs",
     LostReply: "a pop may lose its element: servers remember little",
     LostInSplit: "a pop may lose its element: the database may be split",
-    LateExpiry: "keys may expire late: the case has faults, changes, long steps or small disks",
+    LateExpiry: "keys may expire late: clocks answer slowly, or two of them disagree",
     AnyVictim: "victims may have any order: the leader may change",
     Neighbours: "a write may exceed the limit within a pipeline: its server lacks the limit",
     SplitLimit: "a write may exceed the limit: the first join may split its database",

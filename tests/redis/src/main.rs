@@ -42,6 +42,9 @@ struct Arguments {
     /// Run cases in which a database has a limit, and refuses writes or evicts keys
     #[arg(long, conflicts_with_all = ["types", "moves", "combined", "clerks"])]
     eviction: bool,
+    /// Run cases whose keys have deadlines, through outages, restores, moves and wrong clocks
+    #[arg(long, conflicts_with_all = ["types", "moves", "combined", "clerks", "eviction"])]
+    time: bool,
     /// How many threads to use [default: one for each core]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
@@ -61,6 +64,8 @@ impl Arguments {
             Kind::Clerks
         } else if self.eviction {
             Kind::Eviction
+        } else if self.time {
+            Kind::Time
         } else if self.combined {
             Kind::Combined
         } else if self.moves {

@@ -58,8 +58,9 @@ pub struct State {
     entries: BTreeMap<Bytes, Entry>,
     /// The watched keys that haven't changed.
     unchanged: BTreeSet<Mark>,
-    /// The answers of [orphaned](ORPHANED) pops, until they are put back.
-    taken: BTreeMap<Bytes, Vec<Bytes>>,
+    /// The answers of [orphaned](ORPHANED) pops and the deadlines of their keys, until they are
+    /// put back.
+    taken: BTreeMap<Bytes, (Vec<Bytes>, Option<Deadline>)>,
     /// The [messages] that each subscription will still get.
     due: BTreeMap<[Bytes; 2], Vec<Bytes>>,
     /// A [unit](limits) that exceeds the limit, and must go on with its pipeline.
@@ -103,8 +104,16 @@ pub struct Step {
 pub struct Span {
     pub from: i64,
     pub to: i64,
-    /// Whether keys expire in time. Changes of leaders and moves delay that.
-    pub is_punctual: bool,
+    pub timing: Timing,
+}
+
+/// How exactly the servers keep time, in milliseconds. `None` means that there is no bound.
+#[derive(Clone, Copy, Default)]
+pub struct Timing {
+    /// How long a key may outlive its deadline.
+    pub lateness: Option<i64>,
+    /// How far the time of day at a server may be from the true one.
+    pub clock_error: Option<i64>,
 }
 
 /// An action under way.

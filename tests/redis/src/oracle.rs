@@ -12,6 +12,7 @@
 //! | `search` | looks for an order of the operations that explains their answers |
 
 mod connection;
+mod deadlines;
 mod limits;
 mod once;
 mod pages;
@@ -141,7 +142,7 @@ fn check_database(mut facts: Facts<'_>, history: &[&Conversation]) -> Result<boo
         }
     }
     // The model applies these excuses, so they count once for each database.
-    facts.excuses(Excuse::LateExpiry, !facts.case.is_quiet());
+    facts.excuses(Excuse::LateExpiry, deadlines::timing(facts.case).lateness.is_none());
     let evicts = facts.quota.is_some_and(|it| it.evicts != Evicts::Nothing);
     facts.excuses(Excuse::AnyVictim, evicts && !facts.has_one_leader());
     facts.excuses(Excuse::SplitLimit, facts.quota.is_some() && facts.may_split);

@@ -18,6 +18,8 @@ const SIMPLER: &[fn(&mut Case)] = &[
     |it| it.streams.cuts = 0,
     |it| it.limits.max_data = None,
     |it| it.limits.quota = None,
+    |it| it.limits.wrong_clock = None,
+    |it| it.restores_ms.clear(),
     |it| it.limits.max_input = None,
     |it| it.limits.log_limit = None,
     |it| it.limits.sessions = None,

@@ -53,8 +53,8 @@ impl Mover {
         let is_behind = self.lanes[&to].transfer.as_ref().is_some_and(|it| it.is_behind(store));
         let must_hurry = is_behind || self.outrun.contains(&database);
         let walk_at = if must_hurry { self.may_give_at(&plan) } else { self.may_resume_at(&plan) };
-        let (size, may_walk) = (self.parcel_size(), now >= walk_at);
-        match self.transfer(store, to, database, next_number).next(store, size, may_walk) {
+        let (size, may_walk, stamp) = (self.parcel_size(), now >= walk_at, self.stamp);
+        match self.transfer(store, to, database, next_number).next(store, size, may_walk, stamp) {
             Next::Send(parcel, new_bytes) => {
                 self.spend(now, &plan, new_bytes);
                 // Parcels that ignore the pause must not prolong it, or it might never end.
@@ -100,12 +100,12 @@ impl Mover {
         if self.lanes[&to].transfer.is_none() {
             cx.note("copies a database that is given", format_args!("{database}"));
         }
-        let size = self.parcel_size();
+        let (size, stamp) = (self.parcel_size(), self.stamp);
         let transfer = self.transfer(store, to, database, run.number);
         if transfer.is_complete() {
             return None;
         }
-        let op = transfer.copy.next_parcel(store, size.changes, size.keys);
+        let op = transfer.copy.next_parcel(store, size.changes, size.keys, stamp);
         Some(Work { step: Step::Copy, group: to, op })
     }
 

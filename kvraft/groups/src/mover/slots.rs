@@ -48,8 +48,13 @@ impl Mover {
             _ => None,
         };
         let limits = (self.parcel_bytes, view.writes);
-        let parcel =
-            Own::of(store).group.parcel(store.values(), run.slots.start, after.clone(), limits);
+        let parcel = Own::of(store).group.parcel(
+            store.values(),
+            run.slots.start,
+            after.clone(),
+            limits,
+            self.stamp,
+        );
         Work { step: Step::Send { run, after }, group: to, op: GroupOp::Take(parcel) }
     }
 }

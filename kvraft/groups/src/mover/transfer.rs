@@ -1,5 +1,6 @@
 //! Decides how the copy of a database goes on. [`Outgoing`] makes its parcels.
 
+use kvraft_rsm::Stamp;
 use kvraft_store::Store;
 use kvraft_store::group::GroupOp;
 use kvraft_store::internal::Receipt;
@@ -76,7 +77,13 @@ impl Transfer {
 
     /// Returns the next step before `Give`. `may_walk` tells whether the plan's speed and the load
     /// allow more keys. It doesn't limit changes: they would pile up.
-    pub fn next(&mut self, store: &mut Store, mut size: ParcelSize, may_walk: bool) -> Next {
+    pub fn next(
+        &mut self,
+        store: &mut Store,
+        mut size: ParcelSize,
+        may_walk: bool,
+        now: Stamp,
+    ) -> Next {
         if !self.copy.is_unconfirmed() {
             let waiting = self.copy.waiting_bytes(store);
             if self.stage == Stage::Opening {
@@ -93,7 +100,7 @@ impl Transfer {
             }
         }
         let before = self.copy.walked_bytes(store);
-        let parcel = self.copy.next_parcel(store, size.changes, size.keys);
+        let parcel = self.copy.next_parcel(store, size.changes, size.keys, now);
         Next::Send(parcel, self.copy.walked_bytes(store) - before)
     }
 }

@@ -63,11 +63,6 @@ impl Batch {
                 end = end.min(first + MAX_MARKED);
             }
         }
-        if !is_first_request {
-            for item in &mut self.items[first..end] {
-                item.catch_up(&mut self.commands, shared);
-            }
-        }
         if self.once.is_some() {
             // If the leader had to ask for the text, that would use up the number.
             self.items[first].add_scripts(&mut self.commands);

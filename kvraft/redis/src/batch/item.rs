@@ -2,14 +2,13 @@
 
 use super::requirements::Sharing;
 use crate::answer::{Answer, Guarantee};
-use crate::batch::transaction::Dated;
 use crate::batch::watched::Watched;
 use crate::meaning::Condition;
 use crate::shared::Shared;
 use kvraft_resp::{ErrorReply, Writer};
 use kvraft_rsm::NoAnswer;
 use kvraft_store::internal::calls::{Call, CallOffer};
-use kvraft_store::{Command, Expires, Response};
+use kvraft_store::{Command, Response};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::{mem, slice};
@@ -27,7 +26,6 @@ pub(super) struct Item {
     pub sharing: Sharing,
     /// What the client gets in place of the answers.
     pub error: Option<&'static str>,
-    pub dated: Vec<Dated>,
 }
 
 /// How to answer an item.
@@ -91,31 +89,6 @@ impl Item {
             0
         } else {
             self.answers.all().len()
-        }
-    }
-
-    /// Takes the time that the item has waited off its remaining times.
-    pub fn catch_up(&mut self, commands: &mut [Command], shared: &Shared) {
-        let (commands, answers) = match (&mut commands[self.places.clone()], &mut self.answers) {
-            ([Command::When { then, .. }], Answers::Conditional(all)) => {
-                (&mut then[..], &mut all[..])
-            }
-            (own, Answers::Transaction(all) | Answers::Conditional(all)) => (own, &mut all[..]),
-            (own, Answers::One(answer)) => (own, slice::from_mut(answer)),
-        };
-        for dated in &mut self.dated {
-            let waited = shared.time_of_day().saturating_sub(dated.since);
-            dated.since += waited;
-            for command in commands.get_mut(dated.commands.clone()).unwrap_or_default() {
-                if let Command::SetFor { expires: Expires::In(left), .. }
-                | Command::Expire { expires: Expires::In(left), .. } = command
-                {
-                    *left = left.saturating_sub(waited);
-                }
-            }
-            if let Answer::TimeLeft { since, .. } = &mut answers[dated.answer] {
-                *since += waited;
-            }
         }
     }
 

@@ -27,8 +27,6 @@ pub struct Extra {
     pub repeated: usize,
     /// The gap that the store may fill. This also counts as input of the client.
     pub filled: usize,
-    /// Whether it turns a time of day into a remaining time, or back. That changes while it waits.
-    pub has_time_of_day: bool,
 }
 
 impl Extra {

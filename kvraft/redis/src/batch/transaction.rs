@@ -2,11 +2,8 @@
 
 use super::requirements::Requirements;
 use crate::answer::{Answer, Built};
-use crate::shared::Shared;
 use kvraft_resp::{Arguments, Copied};
 use kvraft_store::Command;
-use std::ops::Range;
-use std::time::Duration;
 
 /// Commands that the store does at one moment. The client gets all their answers in one array.
 #[derive(Default)]
@@ -20,17 +17,6 @@ pub(crate) struct Transaction {
     pub is_write: bool,
     /// Whether a command needs no store.
     pub has_local: bool,
-    pub dated: Vec<Dated>,
-}
-
-/// A command [with a time of day](super::requirements::Extra::has_time_of_day), alone or in a
-/// transaction.
-pub(crate) struct Dated {
-    /// The places of its commands for the store, and of its answer, in the transaction.
-    pub commands: Range<usize>,
-    pub answer: usize,
-    /// The time of day from which its remaining times count.
-    pub since: Duration,
 }
 
 impl Transaction {
@@ -40,7 +26,6 @@ impl Transaction {
         &mut self,
         arguments: Arguments<'_>,
         Requirements { is_write, extra, .. }: Requirements,
-        shared: &Shared,
         build: impl FnOnce(&mut Vec<Command>) -> Built,
     ) {
         let length = self.commands.len();
@@ -56,10 +41,6 @@ impl Transaction {
                 self.commands.truncate(length);
                 self.answers.push(Answer::Refused(error));
             }
-        }
-        if extra.has_time_of_day {
-            let (commands, answer) = (length..self.commands.len(), self.answers.len() - 1);
-            self.dated.push(Dated { commands, answer, since: shared.time_of_day() });
         }
     }
 

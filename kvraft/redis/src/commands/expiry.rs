@@ -2,14 +2,18 @@
 
 use super::arguments::key;
 use crate::answer::{Answer, Built};
-use crate::batch::requirements::Extra;
+use crate::draft::db::Db;
+use crate::draft::reply::{Done, Out};
 use crate::entry::{Entry, Route, plain_read, plain_write};
 use crate::shared::Shared;
-use crate::times::{EX, EXAT, ExpiryOption, PX, PXAT, Times};
+use crate::times::{EX, EXAT, ExpiryOption, PX, PXAT, Times, Ttl};
 use kvraft_resp::Arguments;
 use kvraft_rsm::Stamp;
 use kvraft_store::{Command, Expires, OldDeadline};
-use std::time::Duration;
+use labgob::Bytes;
+
+/// Only the leader knows exactly at which time of day a key ends.
+const AT_LEADER: Route = Route::ByLevel(|_| true);
 
 pub const COMMANDS: &[Entry] = &[
     plain_write(
@@ -26,32 +30,32 @@ pub const COMMANDS: &[Entry] = &[
         -3,
         "Like EXPIRE, with a time in seconds since 1970",
         |arguments, shared, to| expire(arguments, shared, to, EXAT),
-    )
-    .extra(repeated_key),
+    ),
     plain_write("pexpireat", -3, "Like EXPIREAT, in milliseconds", |arguments, shared, to| {
         expire(arguments, shared, to, PXAT)
-    })
-    .extra(repeated_key),
+    }),
     plain_read(
         "ttl",
         2,
         "Returns after how many seconds a key expires: -1 if never, -2 if it has no value",
-        |arguments, shared, to| time_left(arguments, shared, to, EX),
+        |arguments, _, to| time_left(arguments, to, EX),
     ),
-    plain_read("pttl", 2, "Like TTL, in milliseconds", |arguments, shared, to| {
-        time_left(arguments, shared, to, PX)
+    plain_read("pttl", 2, "Like TTL, in milliseconds", |arguments, _, to| {
+        time_left(arguments, to, PX)
     }),
     plain_read(
         "expiretime",
         2,
         "Returns when a key expires, in seconds since 1970: -1 if never, -2 if it has no value",
-        |arguments, shared, to| time_left(arguments, shared, to, EXAT),
+        |arguments, _, to| time_left(arguments, to, EXAT),
     )
-    .extra(time_of_day),
-    plain_read("pexpiretime", 2, "Like EXPIRETIME, in milliseconds", |arguments, shared, to| {
-        time_left(arguments, shared, to, PXAT)
+    .route(AT_LEADER)
+    .on_draft(|db, words, out| end_of_key(db, words, out, EXAT)),
+    plain_read("pexpiretime", 2, "Like EXPIRETIME, in milliseconds", |arguments, _, to| {
+        time_left(arguments, to, PXAT)
     })
-    .extra(time_of_day),
+    .route(AT_LEADER)
+    .on_draft(|db, words, out| end_of_key(db, words, out, PXAT)),
     plain_write(
         "persist",
         2,
@@ -66,7 +70,6 @@ pub const COMMANDS: &[Entry] = &[
         get_and_expire,
     )
     .group("string")
-    .extra(time_of_day_if_asked)
     .route(Route::ByLevel(|_| true)),
 ];
 
@@ -95,50 +98,34 @@ fn expire(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>, time
         (_, _, _, true) => Some(OldDeadline::MissingOrLater),
         (_, true, ..) => Some(OldDeadline::Present),
     };
-    let left = times.parse(&arguments[2], &arguments[0], shared)?;
-    let (key, stamp, tolerance) = (key(&arguments[1])?, Stamp::default(), times.tolerance());
-    let expire =
-        |left| Command::Expire { key: key.clone(), expires: Expires::In(left), only_if, stamp };
-    if !(gt || lt) || tolerance.is_zero() || left <= tolerance {
-        to.push(expire(left));
-        return Ok(Answer::Response);
+    let Ttl { left, stamp } = times.parse(&arguments[2], &arguments[0], shared)?;
+    let (key, expires) = (key(&arguments[1])?, Expires::In(left));
+    to.push(Command::Expire { key, expires, only_if, stamp });
+    Ok(Answer::Response)
+}
+
+/// Returns when a key expires, in milliseconds since 1970. Returns `None` if it never does.
+pub fn end_ms(db: &Db<'_>, key: &[u8]) -> Option<i64> {
+    let end = db.now.saturating_add(db.draft.lifetime(key)?);
+    Some(end.as_millis().try_into().unwrap_or(i64::MAX))
+}
+
+/// EXPIRETIME and PEXPIRETIME at the leader.
+fn end_of_key(db: &Db<'_>, words: &[Bytes], out: &mut Out, times: Times) -> Done {
+    let key = key(&words[1])?;
+    match end_ms(db, &key) {
+        // Redis rounds seconds.
+        Some(end) if times.is_in_seconds => out.integer(end.saturating_add(500) / 1000),
+        Some(end) => out.integer(end),
+        None => out.integer(if db.draft.exists(&key) { -1 } else { -2 }),
     }
-    // The first command gives the answer, and the second one the exact deadline.
-    let clearly = if gt { left.saturating_sub(tolerance) } else { left + tolerance };
-    to.extend([expire(clearly), expire(left)]);
-    Ok(Answer::First)
-}
-
-/// Counts the key of `EXPIREAT` again, for its second command.
-fn repeated_key(arguments: Arguments<'_>) -> Extra {
-    Extra { repeated: arguments[1].len(), ..time_of_day(arguments) }
-}
-
-fn time_of_day(_: Arguments<'_>) -> Extra {
-    Extra { has_time_of_day: true, ..Extra::default() }
-}
-
-/// Looks for the options `EXAT` and `PXAT` of `SET` and `GETEX`. One of them is followed by its
-/// time.
-pub fn time_of_day_if_asked(arguments: Arguments<'_>) -> Extra {
-    let is_absolute =
-        |at: usize| [b"EXAT", b"PXAT"].iter().any(|it| arguments[at].eq_ignore_ascii_case(*it));
-    let first = if arguments[0].eq_ignore_ascii_case(b"SET") { 3 } else { 2 };
-    Extra { has_time_of_day: (first..arguments.len() - 1).any(is_absolute), ..Extra::default() }
 }
 
 /// TTL, PTTL, EXPIRETIME and PEXPIRETIME.
-fn time_left(
-    arguments: Arguments<'_>,
-    shared: &Shared,
-    to: &mut Vec<Command>,
-    times: Times,
-) -> Built {
-    let key = key(&arguments[1])?;
-    to.push(Command::TimeLeft { key, stamp: Stamp::default() });
+fn time_left(arguments: Arguments<'_>, to: &mut Vec<Command>, times: Times) -> Built {
+    to.push(Command::TimeLeft { key: key(&arguments[1])?, stamp: Stamp::default() });
     let Times { is_in_seconds, is_absolute } = times;
-    let since = if is_absolute { shared.time_of_day() } else { Duration::ZERO };
-    Ok(Answer::TimeLeft { since, is_in_seconds })
+    Ok(Answer::TimeLeft { is_in_seconds, is_absolute })
 }
 
 fn persist(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
@@ -155,9 +142,9 @@ fn get_and_expire(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Comman
     while let Some(option) = options.next() {
         expires.read(&option.to_ascii_uppercase(), b"PERSIST", &mut options)?;
     }
-    let Some(expires) = expires.parse(Expires::Never, &arguments[0], shared)? else {
+    let Some((expires, stamp)) = expires.parse(Expires::Never, &arguments[0], shared)? else {
         return Ok(Answer::Response);
     };
-    to.push(Command::Expire { key, expires, only_if: None, stamp: Stamp::default() });
+    to.push(Command::Expire { key, expires, only_if: None, stamp });
     Ok(Answer::First)
 }

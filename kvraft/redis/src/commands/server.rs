@@ -86,12 +86,7 @@ pub const SERVER_COMMANDS: &[Entry] = &[
         }
     }),
     local("role", 1, "Returns that this server takes writes", |client, _, node| client.role(node)),
-    read("time", 1, "Returns the leader's time of day", time).no_keys().prepare(
-        |_, _, shared, _| {
-            shared.is_time_asked.set(true);
-            Ok(Answer::Call(None))
-        },
-    ),
+    read("time", 1, "Returns the time of day that a majority's clocks confirm", time).no_keys(),
     read(HAS_DATABASES, 1, "", |db, _, out| out.integer(db.has_further_databases))
         .no_keys()
         .route(Route::Internal),

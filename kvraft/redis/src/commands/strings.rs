@@ -1,7 +1,6 @@
 //! Commands on the value of a key.
 
 use super::arguments::{for_each_key, key, value};
-use super::expiry::time_of_day_if_asked;
 use crate::answer::{Answer, Built};
 use crate::batch::requirements::{Extra, Sharing};
 use crate::entry::{Entry, Route, plain_read, plain_write};
@@ -20,8 +19,7 @@ pub const COMMANDS: &[Entry] = &[
         "Sets the value of a key: SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | \
          EXAT time | PXAT time | KEEPTTL]",
         set,
-    )
-    .extra(time_of_day_if_asked),
+    ),
     plain_write("append", 3, "Appends to the value of a key, and returns its length", append),
     plain_write("incr", 2, "Adds 1 to the value of a key", increment),
     plain_write("incrby", 3, "Adds a number to the value of a key", increment),
@@ -88,8 +86,7 @@ fn set(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Buil
     let expires = expires.parse(Expires::Keep, &arguments[0], shared)?;
     let (key, value) = (key(&arguments[1])?, value(&arguments[2], shared)?);
     to.push(match expires {
-        Some(expires) => {
-            let stamp = Stamp::default();
+        Some((expires, stamp)) => {
             Command::SetFor { key, value, only_if, returns_old, expires, stamp }
         }
         None if only_if.is_none() && !returns_old => Command::Put { key, value },
@@ -105,7 +102,7 @@ fn set_for(
     to: &mut Vec<Command>,
     times: Times,
 ) -> Built {
-    let expires = Expires::In(times.parse_positive(&arguments[2], &arguments[0], shared)?);
+    let expires = Expires::In(times.parse_positive(&arguments[2], &arguments[0], shared)?.left);
     let (key, value) = (key(&arguments[1])?, value(&arguments[3], shared)?);
     let (only_if, returns_old, stamp) = (None, false, Stamp::default());
     to.push(Command::SetFor { key, value, only_if, returns_old, expires, stamp });

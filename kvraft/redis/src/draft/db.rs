@@ -114,7 +114,7 @@ impl<'a> Db<'a> {
             runs_script: false,
             limits,
             spent: Spent::default(),
-            now: host.shared.time_of_day(),
+            now: store.time_of_day(stamp).unwrap_or_else(|| host.shared.time_of_day()),
         }
     }
 
@@ -135,6 +135,11 @@ impl<'a> Db<'a> {
         self.others.insert(self.database, mem::replace(&mut self.draft, draft));
         self.database = database;
         self.has_further_databases = true;
+    }
+
+    /// Returns whether the log has the time of day, so that all servers know its level.
+    pub fn has_logged_time(&self) -> bool {
+        self.store.time_of_day(self.stamp).is_some()
     }
 
     pub fn has_groups(&self) -> bool {
@@ -182,6 +187,13 @@ impl<'a> Db<'a> {
             }
             Command::All(commands) | Command::When { then: commands, .. } => {
                 Response::All(commands.iter().map(|it| self.run(it)).collect::<Result<_, _>>()?)
+            }
+            Command::SetFor { stamp, .. } | Command::Expire { stamp, .. }
+                if stamp.counts_from().is_some() =>
+            {
+                let mut stamped = command.clone();
+                stamped.stamp_at(Stamp::default(), Some(self.now));
+                return self.run(&stamped);
             }
             command => {
                 let (effects, size) = (self.draft.effects().len(), self.draft.size());

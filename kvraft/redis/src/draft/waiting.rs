@@ -6,6 +6,9 @@
 use super::db::{Db, Type};
 use super::reply::{Done, ensure};
 use super::words::float;
+#[cfg(doc)]
+use crate::internal_names::DEADLINES;
+use crate::internal_names::PUT_BACK;
 use crate::repeated::tokens;
 use labgob::Bytes;
 use std::time::Duration;
@@ -70,14 +73,19 @@ impl Wait {
     }
 
     /// Returns the command that puts back the elements of a reply. `None` if the reply has none, or
-    /// if the store still has them.
-    pub fn put_back(&self, reply: &[u8]) -> Option<Vec<Bytes>> {
+    /// if the store still has them. `deadlines` is the reply to [`DEADLINES`] for the keys.
+    pub fn put_back(&self, reply: &[u8], deadlines: &[u8]) -> Option<Vec<Bytes>> {
         let name = self.put_back?;
         // The strings and the doubles of the reply, however they nest.
         let values = tokens(reply).filter(|it| matches!(it.kind, b'$' | b','));
         let values: Vec<Bytes> = values.map(|it| it.text.into()).collect();
         let (key, popped) = values.split_first()?;
-        let mut words = vec![name.into(), key.clone()];
+        let mut words = Vec::new();
+        let mut ends = self.keys.iter().zip(tokens(deadlines).filter(|it| it.kind == b':'));
+        if let Some((_, end)) = ends.find(|(it, end)| *it == key && end.text != b"-1") {
+            words.extend([PUT_BACK.into(), end.text.into()]);
+        }
+        words.extend([name.into(), key.clone()]);
         if self.of == Type::SortedSet {
             // A member that was added again in the meantime keeps its newer score.
             words.push("nx".into());

@@ -18,7 +18,7 @@ use crate::quotas::Writes;
 use crate::scripts::cache::Name;
 use crate::stats::SLOW;
 use crate::table;
-use crate::units::Units;
+use crate::units::{Units, last_response, mode_of};
 use kvraft_resp::{ErrorReply, Writer};
 use kvraft_rsm::internal::Execution;
 use kvraft_rsm::{Service, Stamp};
@@ -345,7 +345,7 @@ impl<'a> Executor<'a> {
         let size_before = self.db.size();
         let database_before = self.db.draft.size();
         let has_call = unit[0].has_call();
-        let mode = if let Command::Call(call) = &unit[0] { Some(call.mode) } else { None };
+        let mode = mode_of(&unit[0]);
         let is_exempt = !has_call || mode == Some(Mode::PutBack);
         let limits = self.db.limits;
         self.db.begin(self.now + limits.run_time * if is_exempt { 3 } else { 1 });
@@ -369,7 +369,7 @@ impl<'a> Executor<'a> {
             return Ok(());
         }
         if mode == Some(Mode::Try)
-            && let Some(response @ Response::Value(Some(reply))) = responses.last()
+            && let Some(response @ Response::Value(Some(reply))) = last_response(responses)
             && is_null(reply)
         {
             return Err(response.clone());

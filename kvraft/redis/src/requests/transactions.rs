@@ -39,7 +39,7 @@ impl Connection {
         if command.choice.path == Path::Local {
             transaction.add_local(command.arguments);
         } else {
-            transaction.add(command.arguments, requirements, &self.shared, |to| {
+            transaction.add(command.arguments, requirements, |to| {
                 command.build(&self.shared, self.engine.as_deref(), to)
             });
         }

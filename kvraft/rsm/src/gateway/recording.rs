@@ -2,7 +2,9 @@
 
 use super::{Cx, Gateway, Pending, Session};
 use crate::change::ChangeRequest;
-use crate::encodings::{CAPACITY_CALL, EXPIRE_CALL, SHORTEN_CALL, STALL_CALL, STEP_DOWN_CALL};
+use crate::encodings::{
+    CAPACITY_CALL, EXPIRE_CALL, SHORTEN_CALL, STALL_CALL, STEP_DOWN_CALL, TIME_CALL,
+};
 use crate::executions::ExecutionResults;
 use crate::{Config, Once, OnceOp, Service};
 use labgob::internal::decode_long_prefix;
@@ -123,6 +125,12 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             && let Ok((call, rest)) = labgob::decode_prefix(rest)
         {
             self.repeat_stall_call(cx, &call);
+            return Ok(rest);
+        }
+        if let [TIME_CALL, rest @ ..] = calls
+            && let Ok((call, rest)) = labgob::decode_prefix(rest)
+        {
+            self.repeat_time_call(cx, call);
             return Ok(rest);
         }
         let (call, rest) = decode_long_prefix::<GatewayCall<S::Op>>(calls)

@@ -26,6 +26,7 @@ enum Section {
     Capacities(Capacities),
     Paced,
     Growth(usize),
+    TimeDriver,
 }
 
 /// A value that isn't serialized with its server. A decoded server lacks it until
@@ -70,6 +71,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             && self.entries.is_empty()
             && !self.remembers_busy()
             && self.roll_call.is_over()
+            && !self.ticks.wait.holds_requests()
             && !self.has_stopped()
     }
 
@@ -99,6 +101,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if self.host.is_paced() {
             sections.push(Section::Paced);
         }
+        if self.ticks.has_driver {
+            sections.push(Section::TimeDriver);
+        }
         if sections.is_empty() { Vec::new() } else { labgob::encode(&(SECTIONS, sections)) }
     }
 
@@ -116,6 +121,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 Section::Unapplied(unapplied) => self.unapplied = unapplied,
                 Section::Capacities(capacities) => self.room.capacities = capacities,
                 Section::Paced => self.host = Host::Paced,
+                Section::TimeDriver => self.ticks.has_driver = true,
                 Section::Growth(bytes) => self.unapplied.growth = bytes,
             }
         }

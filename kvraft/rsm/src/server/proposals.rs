@@ -42,7 +42,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Lets the service add this leader's clock reading to an operation; see [`Service::stamp`].
     pub(super) fn stamp(&self, now: Instant, op: &mut S::Op) {
         if let Some(stamp) = self.present_stamp(now) {
-            S::stamp(op, stamp);
+            (S::HOOKS.stamp)(&self.service, op, stamp);
         }
     }
 
@@ -320,6 +320,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.requests.has_barrier()
             || self.is_window_full()
             || self.roll_call.holds_requests()
+            || self.ticks.wait.holds_requests()
             || self.may_be_filling()
     }
 
@@ -351,6 +352,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         while self.unapplied.bytes < limit
             && !self.requests.has_proposal()
             && !self.roll_call.holds_requests()
+            && !self.ticks.wait.holds_requests()
             && let Some(kept) = self.requests.take_held()
         {
             if self.config.reads == Reads::Index && S::is_read(&kept.request.op) {

@@ -139,6 +139,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         mut kept: Kept<S::Op>,
         entrance: Entrance,
     ) {
+        if self.ticks.wait.holds_requests() {
+            return self.requests.hold(kept);
+        }
         let op = &kept.request.op;
         if self.config.reads == Reads::Index
             && S::is_read(op)
@@ -153,6 +156,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
             return self.requests.at_raft.add(WaitsFor::Read(id), waiting);
         }
         self.roll_call.on_request(kept.node);
+        if self.needs_first_time(cx, op) {
+            return self.decline(cx, &kept, NotLeader { leader: None });
+        }
         if self.leading_term.is_some()
             && let Some(level) = self.level_of_write_to_run(op)
         {

@@ -5,6 +5,7 @@
 //! would still see it. It also does so without clients: memory must be freed, and after a change of
 //! leaders, time goes on from the last tick.
 
+use super::time_of_day::TimeWait;
 use super::{CommandRef, Cx, Host, Server};
 use crate::requests::Kept;
 use crate::{Request, Service, Stamp};
@@ -28,12 +29,18 @@ pub struct Ticks {
     told_at: Option<Instant>,
     /// The last tick, or the last operation that may let something expire. Until it is applied, the
     /// state doesn't show what expires next.
-    last: Index,
+    pub last: Index,
     /// When to propose the next tick, if no operation comes before.
     #[serde(with = "times")]
     pub next_at: Option<Instant>,
     /// The size of the ticks since the latest snapshot that have freed nothing.
     pub idle_bytes: usize,
+    /// Whether a driver provides the [time of day](super::time_of_day).
+    #[serde(skip)]
+    pub has_driver: bool,
+    /// Recordings begin only while no request waits for that.
+    #[serde(skip)]
+    pub wait: TimeWait,
 }
 
 impl<S: Service, R: Consensus> Server<S, R> {
@@ -77,6 +84,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Returns the index of the tick, if it could be proposed.
     fn tick(&mut self, cx: &mut Cx<'_, S, R>) -> Option<Index> {
+        if self.ticks.wait.holds_requests() {
+            return None;
+        }
         let mut op = S::tick()?;
         self.stamp(cx.now, &mut op);
         self.ticks.told_at = Some(cx.now);
@@ -99,7 +109,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Sets the timer for the next tick. Call this after each step.
     pub(super) fn plan_tick(&mut self, now: Instant) {
-        if self.requests.has_barrier() {
+        if self.requests.has_barrier() || self.ticks.wait.holds_requests() {
             self.ticks.next_at = None;
             return;
         }

@@ -7,7 +7,6 @@ use kvraft_host::HostInfo;
 use kvraft_server::{Connection, NoAnswer, NodeInfo, Protocol, Shared};
 use labgob::Bytes;
 use labrpc::Rng;
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -184,46 +183,10 @@ fn random_keys_come_from_everywhere() {
     }
 }
 
-/// The leader's clock is always 0 here, so a later time of day has the same effect as a command that takes longer.
-#[test]
-fn the_same_time_of_day_is_neither_greater_nor_less() {
-    let mut server = Server::new(usize::MAX);
-    for (delay, option) in [(-20, "GT"), (20, "LT")] {
-        let set = format!("SET a 1 PXAT {};", 2_000_000 + delay);
-        let commands = format!("{set}EXPIREAT a 2000 {option};{set}PEXPIREAT a 2000000 {option};");
-        assert_eq!(server.ask(&commands), ["+OK", ":0", "+OK", ":0"]);
-    }
-    let answers = server.ask("EXPIREAT a 2001 GT;PEXPIRETIME a;EXPIREAT a 2000 LT;PEXPIRETIME a;");
-    assert_eq!(answers, [":1", ":2001000", ":1", ":2000000"]);
-}
-
 #[test]
 fn a_transaction_changes_the_protocol_for_all_later_commands() {
     let answers = Server::new(usize::MAX).ask("MULTI;GET a;HELLO 3;EXEC;PING;GET a;");
     assert_eq!(answers[4..], ["+PONG", "_"]);
-}
-
-#[test]
-fn a_time_of_day_counts_from_the_round_of_its_command() {
-    thread_local!(static NOW: Cell<u64> = const { Cell::new(0) });
-    for (commands, expected) in [
-        ("SET a 1 EXAT 1010;TTL a;EXPIRETIME a;SET b 1 EX 10;TTL b", "+OK :6 :1010 +OK :10"),
-        ("SET a exat EX 10;TTL a", "+OK :10"),
-        ("MULTI;SET b 1 EX 10;SET a 1 EXAT 1010;EXEC;TTL a;TTL b", ":6 :10"),
-        ("WATCH c;MULTI;SET b 1 EX 10;SET a 1 EXAT 1010;EXEC;TTL a;TTL b", ":6 :10"),
-    ] {
-        NOW.set(1_000);
-        let shared = Shared::new(None, 0);
-        shared.set_time_of_day(|| Duration::from_secs(NOW.get()));
-        let (mut client, mut store) = (Connection::new(&shared), Store::default());
-        client.receive(format!("KEYS *;{commands};").replace(';', "\r\n").as_bytes());
-        while let Some(command) = client.next_command(&Node(&store, 1)) {
-            client.finish(Ok(store.apply(&command).reply().clone()));
-            NOW.set(1_004);
-        }
-        let answers = show(client.output()).join(" ");
-        assert!(answers.ends_with(expected), "{commands}: {answers}");
-    }
 }
 
 #[test]

@@ -127,7 +127,13 @@ impl Outgoing {
 
     /// Returns the next parcel, with about `queued` bytes of changes and `walked` bytes of keys at
     /// most. Until it is [confirmed](Self::on_confirmed), returns the same changes again.
-    pub fn next_parcel(&mut self, store: &mut Store, queued: usize, walked: usize) -> GroupOp {
+    pub fn next_parcel(
+        &mut self,
+        store: &mut Store,
+        queued: usize,
+        walked: usize,
+        now: Stamp,
+    ) -> GroupOp {
         let database = self.parcel.database;
         // Only a replica that has applied `Give` has all writes.
         self.parcel.is_given = store.phase_of(database) == Some(Phase::Leaving);
@@ -148,9 +154,13 @@ impl Outgoing {
             self.is_outrun = !self.parcel.is_given && sent > MAX_BACKLOG + 3 * self.max_size;
             self.has_caught_up = values.backlog.as_deref().is_some_and(Backlog::is_empty);
             if self.parcel.is_given && self.has_caught_up {
-                let (time, last_version) = (values.time(), values.last_version());
+                let (time, last_version) = (values.time(now), values.last_version());
                 self.parcel.end = Some(End { time, last_version, messages });
             }
+        }
+        // The last parcel may be repeated for hours, while the receiver is down.
+        if let Some(end) = &mut self.parcel.end {
+            end.time = store.database(database).time(now);
         }
         GroupOp::Receive(self.parcel.clone())
     }

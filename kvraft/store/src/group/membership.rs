@@ -368,9 +368,10 @@ impl Membership {
         slot: Slot,
         after: Option<Bytes>,
         (bytes, writes): (usize, u64),
+        now: Stamp,
     ) -> Parcel {
         let (slots, it) = self.slots.run(slot);
-        let (entries, is_last) = values.entries(&slots, after.as_deref(), bytes);
+        let (entries, is_last) = values.entries(&slots, after.as_deref(), bytes, now);
         let (from, number, last_version) = (self.me, it.place.number, values.last_version());
         Parcel { from, slots, number, after, entries, is_last, writes, last_version }
     }

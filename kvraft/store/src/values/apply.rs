@@ -99,6 +99,7 @@ impl Values {
             | Command::Call(_)
             | Command::Large(_)
             | Command::In { .. }
+            | Command::TimeOfDay { .. }
             | Command::Done { .. } => {
                 return Err(Failure::Nested);
             }

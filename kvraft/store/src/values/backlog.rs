@@ -221,9 +221,9 @@ impl Values {
         bytes
     }
 
-    /// Returns the time on the database's own clock.
-    pub(crate) fn time(&self) -> Duration {
-        self.deadlines.clock.now()
+    /// Returns the time of a stamp on the database's own clock.
+    pub(crate) fn time(&self, now: Stamp) -> Duration {
+        self.deadlines.clock.at(now)
     }
 }
 

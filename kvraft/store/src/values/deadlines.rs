@@ -5,7 +5,7 @@
 //! ([`Values::free_expired`](super::Values)). Their number and size are known at once, because keys
 //! are counted by deadline.
 
-use super::Footprint;
+use super::{Footprint, Values};
 use crate::Expires;
 use kvraft_rsm::{ClusterClock, Stamp};
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// A leader tells the time at least this often while any key has a deadline. A new leader continues
-/// from the last time in the log, so a change of leaders delays deadlines by this time at most.
+/// from the last time in the log, until it has logged the time of day.
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 
 /// A number of keys, and their [size](super::Values::size).
@@ -139,6 +139,24 @@ impl Deadlines {
     /// Returns the time of the last stamp.
     pub fn now(&self) -> u64 {
         rounded_down(self.clock.now())
+    }
+}
+
+impl Values {
+    /// Returns the stamp that the clock has reached, or `None` if it doesn't run.
+    pub(crate) fn last_stamp(&self) -> Option<Stamp> {
+        (!self.deadlines.is_empty()).then(|| self.deadlines.clock.last_stamp())
+    }
+
+    /// Advances the clock to a stamp, and by `passed` at least.
+    pub(crate) fn catch_up(&mut self, stamp: Stamp, passed: Duration) {
+        self.deadlines.clock.catch_up(stamp, passed);
+        self.expiries += self.deadlines.advance(stamp) as u64;
+    }
+
+    /// Returns the clock, for changes that leave its time as it is.
+    pub(crate) fn clock_mut(&mut self) -> &mut ClusterClock {
+        &mut self.deadlines.clock
     }
 }
 

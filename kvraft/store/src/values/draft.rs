@@ -8,7 +8,7 @@
 mod patch;
 mod victims;
 
-use super::deadlines::{changed_deadline, rounded_down};
+use super::deadlines::{changed_deadline, rounded_down, time_left};
 use super::key_map::{self, LeastRecentlyUsed};
 use super::{
     Collection, Edit, ResponseBudget, Shape, Table, Value, Values, integer, numbers, size_of,
@@ -25,6 +25,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::iter;
 use std::ops::Bound;
+use std::time::Duration;
 
 pub use victims::Victims;
 
@@ -329,6 +330,11 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
+    /// Returns how long a key still lives, or `None` if it has no deadline.
+    pub fn lifetime(&self, key: &[u8]) -> Option<Duration> {
+        Some(time_left(&self.clock, self.deadline(key)?, self.stamp))
+    }
+
     /// Returns whether the conditions of a [`Command::When`] are met.
     pub fn is_met(&self, expected: &[(Bytes, Option<Bytes>)], versions: &[(Bytes, i64)]) -> bool {
         let has_versions = versions.iter().all(|(key, version)| self.has_version(key, *version));
@@ -412,7 +418,7 @@ impl<'a> Draft<'a> {
 
     /// Adds two numbers as [`Command::AddFloat`] does.
     pub fn add_floats(a: &[u8], b: &[u8]) -> Result<String, Failure> {
-        numbers::add_floats(a, b)
+        numbers::add_decimals(a, b)
     }
 }
 
@@ -454,6 +460,10 @@ impl Table for Draft<'_> {
 
     fn clock(&self) -> &ClusterClock {
         &self.clock
+    }
+
+    fn adds_exactly(&self) -> bool {
+        true
     }
 
     fn change(&mut self, name: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure> {

@@ -159,14 +159,14 @@ impl Values {
         slots: &Range<Slot>,
         after: Option<&[u8]>,
         bytes: usize,
+        now: Stamp,
     ) -> (Vec<(Bytes, Bytes, Option<Duration>)>, bool) {
         let (mut entries, mut size) = (Vec::new(), 0);
         let next = self.take_keys(self.keys_in(slots, after), true, |key| {
             let has_room = size < bytes.max(1);
             if has_room {
                 let value = self.map.get(key).and_then(Value::string).unwrap_or_default();
-                let left =
-                    self.deadline(key).map(|it| time_left(self.clock(), it, Stamp::default()));
+                let left = self.deadline(key).map(|it| time_left(self.clock(), it, now));
                 entries.push((key.clone(), value.into(), left));
                 size += size_of(key, value.len());
             }

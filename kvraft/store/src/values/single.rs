@@ -62,6 +62,9 @@ pub(super) trait Table {
     /// Returns the cluster's time, from which new deadlines count.
     fn clock(&self) -> &ClusterClock;
 
+    /// Returns whether [`Command::AddFloat`] adds decimal digits, and not floats of 64 bits.
+    fn adds_exactly(&self) -> bool;
+
     /// Changes a key, and returns the new length of its value. Fails, and changes nothing, if that
     /// would exceed a limit.
     fn change(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure>;
@@ -126,7 +129,9 @@ pub(super) trait Table {
                 Response::Integer(sum)
             }
             Command::AddFloat { key, amount } => {
-                let sum = numbers::add_floats(string!(key).unwrap_or(b"0"), amount)?;
+                let add =
+                    if self.adds_exactly() { numbers::add_decimals } else { numbers::add_floats };
+                let sum = add(string!(key).unwrap_or(b"0"), amount)?;
                 budget.take(sum.len())?;
                 self.change(key, Edit::Put(sum.as_bytes()), Expires::Keep)?;
                 Response::Value(Some(sum.as_str().into()))

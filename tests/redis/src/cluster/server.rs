@@ -106,9 +106,15 @@ impl Machine {
     /// Runs a step of the server, in which its group is alone.
     fn step<T>(&mut self, cx: &mut Cx<'_>, step: impl FnOnce(&mut Cx<'_>) -> T) -> T {
         let skew_ms = self.limits.clock_skew_ms.unwrap_or(0) * cx.me.index() as u64;
-        let start = Duration::from_millis(EPOCH_MS.unsigned_abs() + skew_ms);
-        TIME_OF_DAY.set(start + cx.now.since(Instant::ZERO));
         let (me, mut outbox) = (self.peer(cx.me).expect("it is in its group"), Vec::new());
+        let (mut start_ms, now) = (EPOCH_MS, cx.now.since(Instant::ZERO));
+        if let Some(wrong) = self.limits.wrong_clock
+            && wrong.server == me.index()
+            && now >= Duration::from_millis(wrong.from_ms)
+        {
+            start_ms += wrong.ahead_ms;
+        }
+        TIME_OF_DAY.set(Duration::from_millis(start_ms.unsigned_abs() + skew_ms) + now);
         let mut inner = cx.nested(&mut outbox);
         let mut disk = self.capacity.limit(inner.disk);
         (inner.me, inner.disk) = (me, &mut disk);
@@ -167,7 +173,8 @@ impl Node {
         let database_limit = limits.database_limit(cx.me);
         let server = machine.step(cx, |cx| {
             let ids: Vec<NodeId> = (0..group.len() as u16).map(NodeId::new).collect();
-            let store = Store::with_executor(limits.max_data.unwrap_or(1 << 30));
+            let new = if limits.lacks_types { Store::large } else { Store::with_executor };
+            let store = new(limits.max_data.unwrap_or(1 << 30));
             let store = store.with_limits(database_limit.as_slice());
             let sessions = limits.sessions.unwrap_or(MIN_SESSIONS);
             let once = Once::with_min_sessions(store.with_sizes(limits.sizes()), sessions)
@@ -182,7 +189,8 @@ impl Node {
         }
         let connections = Connections::new(cx.me, cx.rng.next_u64() >> 1);
         let addresses: Vec<_> = group.iter().copied().map(address).collect();
-        let mut dispatch = StoreDispatch::new(shared, connections.links.clone(), addresses.clone());
+        let mut dispatch =
+            StoreDispatch::new(shared.clone(), connections.links.clone(), addresses.clone());
         dispatch.driver.limit_databases(database_limit.as_slice());
         if let Some(bytes) = limits.parcel_bytes {
             dispatch = dispatch.with_parcel_bytes(bytes);
@@ -192,7 +200,11 @@ impl Node {
         }
         dispatch.driver.set_server(machine.peer(cx.me).expect("it is in its group").index() as u16);
         dispatch.driver.redirect_clients_at(4);
-        let (connect, stopwatch) = (dispatch.connector(), Box::new(dispatch.driver.stopwatch()));
+        let (mut with_types, stopwatch) =
+            (dispatch.connector(), Box::new(dispatch.driver.stopwatch()));
+        let connect = move || {
+            if limits.lacks_types { kvraft_redis::Connection::new(&shared) } else { with_types() }
+        };
         let figures = Figures::new(1, Published::default());
         let mut frontend = kvraft_host::simulated_frontend(connect, dispatch, figures, addresses);
         Frontend::<Server>::on_phase(&mut frontend, Phase::Booted(group[0].index() as u64 + 1));

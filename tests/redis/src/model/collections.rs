@@ -131,22 +131,30 @@ fn pop_first(call: &mut Call, words: &[Bytes]) -> Done {
 }
 
 fn take(call: &mut Call, words: &[Bytes]) -> Done {
+    let deadline = words[1..].iter().find_map(|key| call.state.entries.get(key));
+    let deadline = deadline.and_then(|it| it.deadline);
     let taken = call.pop_first(words).ok().flatten().ok_or(IMPOSSIBLE)?;
-    let old = call.state.taken.insert(words[words.len() - 1].clone(), taken);
+    let old = call.state.taken.insert(words[words.len() - 1].clone(), (taken, deadline));
     old.map_or(Ok(Reply::Any), |_| Err(IMPOSSIBLE))
 }
 
 fn put_back(call: &mut Call, words: &[Bytes]) -> Done {
     call.writes.is_exempt = true;
-    match call.state.taken.remove(&words[words.len() - 1]).as_deref() {
-        Some([key, member, _]) => call.insert(key, SORTED, member),
-        Some([key, row @ ..]) => call.push(key, row, is(&words[0], "BLPOP")),
-        _ => Err(IMPOSSIBLE),
+    let (taken, deadline) = call.state.taken.remove(&words[words.len() - 1]).ok_or(IMPOSSIBLE)?;
+    let (key, row) = taken.split_first().ok_or(IMPOSSIBLE)?;
+    let is_new = !call.state.entries.contains_key(key);
+    let reply = match row {
+        [member, _] => call.insert(key, SORTED, member)?,
+        _ => call.push(key, row, is(&words[0], "BLPOP"))?,
+    };
+    if let Some(deadline) = deadline.filter(|_| is_new) {
+        call.expire(key, Expiry::At(deadline.told_again(call.span)));
     }
+    Ok(reply)
 }
 
 fn settle(call: &mut Call, words: &[Bytes]) -> Done {
-    let old = call.state.taken.insert(words[words.len() - 1].clone(), Vec::new());
+    let old = call.state.taken.insert(words[words.len() - 1].clone(), (Vec::new(), None));
     old.map_or(Ok(Reply::Any), |_| Err(IMPOSSIBLE))
 }
 

@@ -8,6 +8,9 @@ use labgob::Bytes;
 /// How much rounding can add to a time.
 const ROUNDING: i64 = 20;
 
+/// No clock of a case is further off.
+const MAX_ERROR: i64 = 7_200_000;
+
 const INVALID: &str = "ERR invalid expire time";
 
 /// What clients know of the time at which a key expires.
@@ -55,6 +58,12 @@ impl Deadline {
         Self { earliest, latest, longest }
     }
 
+    /// Returns the deadline after a server has read it as a time of day, and has set that again.
+    pub fn told_again(self, span: Span) -> Self {
+        let error = span.timing.clock_error.unwrap_or(MAX_ERROR);
+        Self { earliest: self.earliest, ..self.later(error) }
+    }
+
     pub fn may_be_over(self, span: Span) -> bool {
         span.to >= self.earliest
     }
@@ -79,14 +88,18 @@ impl Call {
     }
 
     pub(super) fn expiry(&self, unit: Unit, time: &[u8]) -> Result<Expiry, &'static str> {
-        let Span { from, to, is_punctual } = self.span;
+        let Span { from, to, timing } = self.span;
         let time = integer(time)?.checked_mul(unit.millis).ok_or(INVALID)?;
         let earliest = time.checked_add(if unit.is_absolute { 0 } else { from }).ok_or(INVALID)?;
-        if earliest <= from {
+        // A leader takes the earliest time that may be right.
+        let error = if unit.is_absolute { timing.clock_error.unwrap_or(MAX_ERROR) } else { 0 };
+        if earliest.saturating_add(error) <= from {
             return Ok(Expiry::Over);
         }
-        let longest = (earliest - from).saturating_add(ROUNDING);
-        let latest = if is_punctual { to.saturating_add(longest) } else { i64::MAX };
+        let longest = (earliest - from).saturating_add(error + ROUNDING);
+        let start = if unit.is_absolute { from } else { to };
+        let latest = start.saturating_add(longest);
+        let latest = latest.saturating_add(timing.lateness.unwrap_or(i64::MAX));
         Ok(Expiry::At(Deadline { earliest, latest, longest }))
     }
 
@@ -103,15 +116,17 @@ impl Call {
             return Reply::Integer(if self.get(key).is_some() { -1 } else { -2 });
         };
         let (least, most) = deadline.left(self.span);
-        let (from, to) = if unit.is_absolute { (self.span.from, self.span.to) } else { (0, 0) };
+        let Span { from, to, timing } = self.span;
+        let error = timing.clock_error.unwrap_or(MAX_ERROR);
+        let (from, to) = if unit.is_absolute { (from - error, to + error) } else { (0, 0) };
         let round = |time: i64| time.saturating_add(unit.millis / 2) / unit.millis;
         Reply::Between(round(from + least), round(most.saturating_add(to)))
     }
 
-    /// Returns whether the first deadline is before the second one by more than `margin`.
-    fn is_before(&mut self, first: Deadline, second: Deadline, margin: i64) -> bool {
+    /// Returns whether the first deadline is before the second one.
+    fn is_before(&mut self, first: Deadline, second: Deadline) -> bool {
         let (first, second) = (first.left(self.span), second.left(self.span));
-        first.1.saturating_add(margin) < second.0 || first.0 < second.1 && self.choose()
+        first.1 < second.0 || first.0 < second.1 && self.choose()
     }
 }
 
@@ -130,13 +145,7 @@ pub fn expire(call: &mut Call, words: &[Bytes], unit: Unit) -> Done {
         (None, _) => !xx && !gt,
         (Some(old), Expiry::At(new)) if gt || lt => {
             let (first, second) = if gt { (old, new) } else { (new, old) };
-            // Times of day that are this close count as equal, but the key may get the new one.
-            let margin = if unit.is_absolute { 500 } else { 0 };
-            let is_met = call.is_before(first, second, margin);
-            if !is_met && unit.is_absolute && call.is_before(first, second, margin) {
-                call.expire(key, expiry);
-            }
-            is_met
+            call.is_before(first, second)
         }
         (Some(_), _) => !nx && !gt,
     };

@@ -203,6 +203,7 @@ impl<'a> Search<'a> {
         let open_keys: Vec<_> = open.iter().map(|op| op.keys()).collect();
         // A connection gets another session at the first join.
         let has_one_session = facts.case.joined > 1 || facts.case.groups == 1;
+        let timing = super::deadlines::timing(facts.case);
         let item = |op: &&'a Op| {
             let is_before = |other: &&Op| {
                 other.answered.is_some_and(|at| at <= op.sent) || op.follows_in_connection(other)
@@ -217,9 +218,8 @@ impl<'a> Search<'a> {
             };
             let ends = Set::of(open.iter().zip(&open_keys).map(is_ended));
             let (from, to) = (op.began, op.answered.unwrap_or(facts.run.end));
-            let is_punctual = facts.case.is_quiet();
             let limit = limits::limit_for(facts, ops, op);
-            let span = Span { from: time_of_day(from), to: time_of_day(to) + 1, is_punctual };
+            let span = Span { from: time_of_day(from), to: time_of_day(to) + 1, timing };
             Item { op, keys, span, limit, after: Set::of(answered.iter().map(is_before)), ends }
         };
         let none = |ops: &[&Op]| Set::of(ops.iter().map(|_| false));

@@ -24,9 +24,9 @@ fn a_server_that_cannot_know_of_databases_lets_no_client_go_on_in_database_0() {
 
 #[test]
 fn a_server_that_lags_asks_the_leader_for_databases() {
-    case(&["0.1s crash n2", "2s restart n2"])
-        .at(500, 0, "DATABASES ENABLE")
-        .at(2_000, 2, "SELECT 1")
+    case(&["0.1s crash n2", "6s restart n2"])
+        .at(4_000, 0, "DATABASES ENABLE")
+        .at(6_000, 2, "SELECT 1")
         .shows(&["SELECT 1 -> OK"]);
 }
 

@@ -199,8 +199,8 @@ fn row(excuse: Excuse) -> Row {
         Excuse::LostInSplit => {
             replies(POP, UNKNOWN).faulty().unless(|it| it.with("groups", 2.into()))
         }
-        Excuse::LateExpiry => sends("SET a 1 PX 200")
-            .at(100, 0, "GET a")
+        Excuse::LateExpiry => sends("SET a 1 PX 400")
+            .at(300, 0, "GET a")
             .plant(json!({"command": ["SET", "SET a 1 PX 60"]}))
             .unless(CaseBuilder::faulty),
         Excuse::AnyVictim => sends("SET a 1|SET b 1|GET a|SET c 1")

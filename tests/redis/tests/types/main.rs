@@ -13,6 +13,7 @@ mod protocols;
 mod rounds;
 mod rows;
 mod thaws;
+mod time;
 mod waiting;
 mod wakeups;
 mod watching;

@@ -1,7 +1,6 @@
 //! Workers at several servers: turns under `WATCH`, shares of a queue, idle polls, and the clock.
 
 use crate::{CaseBuilder, case};
-use serde_json::json;
 
 fn ready() -> CaseBuilder {
     case(&[]).at(0, 0, "SADD s 1")
@@ -96,16 +95,5 @@ fn idle_polls_are_not_logged_and_still_find_the_next_element() {
         let log = case.at(300, 1, &format!("{idle}RPUSH q a;ZADD z 1 a;XADD x * f a|{poll}")).log();
         let writes = (1..=3).any(|writes| log.contains(&format!(r#"SESSION -> "{writes}-"#)));
         assert!(writes && log.contains(found), "{poll}\n{log}");
-    }
-}
-
-#[test]
-fn a_time_of_day_means_the_same_at_each_server() {
-    // The first client has seen the leader's clock. The second one uses collections.
-    for first in ["TIME", "SADD s 1|GET k"] {
-        let at = (redis::EPOCH_MS / 1_000 + 100).to_string();
-        let commands = format!("{first}|GET k|SET k 1 EXAT {at}|TTL k|EXPIRETIME k");
-        let case = case(&[]).with("limits", json!({"clock_skew_ms": 20_000}));
-        case.at(300, 2, &commands).shows(&["TTL k -> 9", &format!("EXPIRETIME k -> {at}")]);
     }
 }

@@ -31,15 +31,22 @@ impl Waiter {
     /// Returns to the store what a try has popped for a client that has left. Closing one side of
     /// the connection counts as leaving. The element is lost if a join has just split its database,
     /// or if its group is given up.
-    fn put_back(&self, reply: &[u8], operations: &mut Operations) {
-        // A client with `ONCE` gets the element when it repeats its command.
-        if self.once.is_some() {
-            return;
-        }
-        if let Some(words) = self.wait.put_back(reply) {
+    fn put_back(&self, reply: &[u8], deadlines: &[u8], operations: &mut Operations) {
+        if self.may_put_back()
+            && let Some(words) = self.wait.put_back(reply, deadlines)
+        {
             let command = call(words, Mode::PutBack);
             operations.add(OperationKind::PutBack, Some(self.database), command, None);
         }
+    }
+}
+
+/// Returns the deadlines that a try has asked for, and the response to its pop.
+fn split_response(response: &Response) -> (&[u8], &Response) {
+    let Response::All(both) = response else { return (&[], response) };
+    match &both[..] {
+        [Response::Value(Some(deadlines)), pop] => (deadlines, pop),
+        _ => (&[], both.last().unwrap_or(response)),
     }
 }
 
@@ -61,11 +68,12 @@ impl Waiters {
         notifier: &mut Notifier,
     ) {
         let waiter = self.all.get_mut(&id).expect(STAYS);
+        let (deadlines, response) = split_response(outcome.reply());
         if !waiter.call.mode.is_read() {
             self.changed.extend(waiter.places().filter(|it| self.by_key.contains_key(it)));
         }
         if let Some(Race { queue, began }) = waiter.race.take() {
-            match outcome.reply() {
+            match response {
                 Response::Value(Some(reply)) if !is_null(reply) => {
                     self.shares.on_won(queue, now.since(began), now);
                 }
@@ -76,9 +84,9 @@ impl Waiters {
         if waiter.client.as_ref().is_some_and(|client| client.borrow().is_closed) {
             waiter.client = None;
         }
-        match outcome.reply() {
+        match response {
             Response::Value(Some(reply)) if waiter.client.is_none() => {
-                waiter.put_back(reply, operations);
+                waiter.put_back(reply, deadlines, operations);
                 self.remove(id);
             }
             Response::Value(Some(reply)) if is_null(reply) => {
@@ -161,8 +169,7 @@ impl Waiters {
         if let Some(client) = waiter.client.take() {
             notifier.answer(&client, |writer| writer.error(error));
         }
-        let may_lose_element = waiter.once.is_none() && waiter.wait.put_back.is_some();
-        if may_repeat && may_lose_element {
+        if may_repeat && waiter.may_put_back() {
             return Next::Repeat;
         }
         self.remove(id);

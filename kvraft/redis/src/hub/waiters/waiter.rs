@@ -3,9 +3,11 @@
 use crate::draft::db::OnDraft;
 use crate::draft::waiting::Wait;
 use crate::hub::dry_run::DryRun;
-use crate::hub::operations::{OperationKind, Operations};
+use crate::hub::operations::{OperationKind, Operations, call};
 use crate::hub::shares::{Place, Queue, Shares};
+use crate::internal_names::DEADLINES;
 use crate::mailbox::{OnceId, SharedMailbox, WaiterId};
+use kvraft_rsm::Stamp;
 use kvraft_store::Command;
 use kvraft_store::internal::calls::{Call, Mode};
 use labgob::Bytes;
@@ -58,8 +60,19 @@ impl Waiter {
         if self.visit.is_some() {
             return operations.trying_guests.push(self.id);
         }
-        let command = Command::Call(self.call.clone());
+        let mut command = Command::Call(self.call.clone());
+        if self.may_put_back() {
+            let words = [&[DEADLINES.into()], &self.wait.keys[..]].concat();
+            let (then, stamp) = (vec![call(words, Mode::Read), command], Stamp::default());
+            command = Command::When { expected: Vec::new(), versions: Vec::new(), then, stamp };
+        }
         operations.add(OperationKind::Try(self.id), Some(self.database), command, self.once);
+    }
+
+    /// Returns whether a try must be undone if the client leaves. A client with `ONCE` gets the
+    /// element when it repeats its command.
+    pub fn may_put_back(&self) -> bool {
+        self.once.is_none() && self.wait.put_back.is_some()
     }
 
     /// Begins the try at the timeout of a command with `ONCE`. The store records the null of a

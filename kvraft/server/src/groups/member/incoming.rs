@@ -138,6 +138,7 @@ fn has_short_response(command: &Command) -> bool {
         | Command::Length { .. }
         | Command::Count
         | Command::Tick(_)
+        | Command::TimeOfDay { .. }
         | Command::Expire { .. }
         | Command::TimeLeft { .. }
         | Command::Clear
