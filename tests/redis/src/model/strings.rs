@@ -127,6 +127,13 @@ pub fn subtract(call: &mut Call, words: &[Bytes]) -> Done {
 }
 
 /// Clients use only quarters, so two decimals are exact.
+/// Reads a float with up to two decimals and 34 digits before them.
+fn hundredths(word: &[u8]) -> Option<i128> {
+    let text = str::from_utf8(word).ok()?.replace("e2", "00");
+    let (whole, decimals) = text.split_once('.').unwrap_or((&text, ""));
+    format!("{whole}{decimals:0<2}").parse().ok().filter(|_| whole.len() <= 34)
+}
+
 pub fn add_float(call: &mut Call, words: &[Bytes]) -> Done {
     let float = |word: &[u8]| {
         let number = str::from_utf8(word).ok().and_then(|text| text.parse::<f64>().ok());
@@ -138,7 +145,13 @@ pub fn add_float(call: &mut Call, words: &[Bytes]) -> Done {
     if !sum.is_finite() {
         return Err("ERR increment would produce NaN or Infinity");
     }
-    let sum = Bytes::from(format!("{sum:.2}").trim_end_matches('0').trim_end_matches('.'));
+    let exact = hundredths(&words[2]).zip(old.map_or(Some(0), |it| hundredths(it)));
+    let sum = match exact.map(|(amount, old)| amount + old) {
+        Some(sum @ 0..) => format!("{}.{:02}", sum / 100, sum % 100),
+        Some(sum) => format!("-{}.{:02}", -sum / 100, -sum % 100),
+        None => format!("{sum:.2}"),
+    };
+    let sum = Bytes::from(sum.trim_end_matches('0').trim_end_matches('.'));
     call.take_room(sum.len())?;
     call.put(&words[1], sum.clone(), Expiry::Keep);
     Ok(Reply::Bulk(sum))
