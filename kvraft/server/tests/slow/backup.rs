@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
 
 mod damage;
+mod deadlines;
 mod deleted;
 mod directories;
 mod folders;
@@ -61,7 +62,7 @@ fn a_new_cluster_begins_with_a_backup() {
     let servers = [1, 2, 3].map(|id| start(folder(id).as_ref(), ":", id, &machine.peers(), &[]));
     assert!(wait_for(60, || machine.client(1).ask("GET a") == "1"));
     converse(connect(port), "MGET a b\r\nAPPEND b 3\r\n", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n:2\r\n");
-    // Keys go on with the time that they had left.
+    // Keys keep their deadlines.
     converse(connect(port), "EXPIRE long 4000 GT\r\nEXPIRE long 5001 GT\r\n", ":0\r\n:1\r\n");
     assert!(wait_for(60, || exchange(connect(port), "EXISTS short\r\n", 2).unwrap() == b":0"));
     // The old cluster may have done this write after the backup.
