@@ -136,9 +136,9 @@ pub trait Persister {
         let _ = sets;
     }
 
-    /// Lets a real disk remove the bytes of all dropped records and parts from its files, soon after
-    /// this step. That changes nothing that a process can read, and a crash can interrupt it. A
-    /// wrapper of a disk must pass this on.
+    /// Lets a real disk remove the bytes of all dropped records and parts from its files, soon
+    /// after this step. That changes nothing that a process can read, and a crash can interrupt it.
+    /// A wrapper of a disk must pass this on.
     fn erase(&mut self) {}
 
     /// Returns how many parts are still being written. [`save_snapshot`](Persister::save_snapshot)

@@ -1,7 +1,7 @@
 //! The results of writes that a router has received, and that groups still remember.
 //!
-//! A result can have data that its group has deleted, as that of a pop does. The router repeats none
-//! of these writes, so it lets the groups forget the results when its clients pause.
+//! A result can have data that its group has deleted, as that of a pop does. The router repeats
+//! none of these writes, so it lets the groups forget the results when its clients pause.
 
 use kvraft_rsm::{ClientId, Seq};
 use kvraft_store::group::GroupId;

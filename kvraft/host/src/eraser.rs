@@ -7,14 +7,15 @@
 //!    state waits longer, so that these snapshots cost about a megabyte a second at most.
 //! 3. The server drops the log and the parts before that snapshot, and the disk erases them.
 //!
-//! A [request](Eraser::request) skips the waiting. A server that starts with a snapshot erases once,
-//! because a crash may have interrupted that. After a round, an idle server writes nothing more.
+//! A [request](Eraser::request) skips the waiting. A server that starts with a snapshot erases
+//! once, because a crash may have interrupted that. After a round, an idle server writes nothing.
 
 use crate::dispatch::Cx;
 use crate::protocol::Server;
 use kvraft_rsm::Service;
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
+use std::mem;
 use std::time::Duration;
 
 /// The pause between two looks at the server during a round.
@@ -47,6 +48,9 @@ struct Round {
     next_look: Instant,
     /// The last change that a look has seen, and the time of that look.
     seen: (Index, Instant),
+    /// What the server had applied when it last looked for delivered results. A server that lags
+    /// still has those that the cluster has forgotten, and must not fill the log with requests.
+    searched_at: Index,
     stage: Stage,
 }
 
@@ -63,8 +67,21 @@ enum Stage {
 }
 
 impl Round {
-    fn new(now: Instant, last_change: Index, stage: Stage) -> Self {
-        Self { began: now, next_look: now + INTERVAL, seen: (last_change, now), stage }
+    fn new(now: Instant, last_change: Index) -> Self {
+        Self {
+            began: now,
+            next_look: now + INTERVAL,
+            seen: (last_change, now),
+            searched_at: Index::BEFORE_FIRST,
+            stage: Stage::Waiting,
+        }
+    }
+
+    fn forget_delivered<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+        let applied = server.server().applied();
+        if mem::replace(&mut self.searched_at, applied) != applied {
+            server.forget_delivered(cx);
+        }
     }
 
     fn is_due<S: Service>(&self, server: &Server<S>, now: Instant) -> bool {
@@ -87,7 +104,7 @@ impl Eraser {
         server.forget_delivered(cx);
         let last_change = server.server().last_change();
         // Frequent requests must not keep a round from its next look.
-        let round = self.round.get_or_insert(Round::new(cx.now, last_change, Stage::Waiting));
+        let round = self.round.get_or_insert(Round::new(cx.now, last_change));
         round.stage = Stage::Due(last_change);
     }
 
@@ -98,7 +115,7 @@ impl Eraser {
         match &self.round {
             Some(round) if round.next_look <= cx.now => self.look(server, cx),
             None if replica.last_change().max(replica.last_saved()) > self.done_up_to => {
-                self.round = Some(Round::new(cx.now, replica.last_change(), Stage::Waiting));
+                self.round = Some(Round::new(cx.now, replica.last_change()));
             }
             _ => {}
         }
@@ -110,7 +127,7 @@ impl Eraser {
         round.next_look = cx.now + INTERVAL;
         let last_change = server.server().last_change();
         if last_change == round.seen.0 {
-            server.forget_delivered(cx);
+            round.forget_delivered(server, cx);
         } else {
             round.seen = (last_change, cx.now);
         }
@@ -119,7 +136,7 @@ impl Eraser {
             return;
         }
         if matches!(round.stage, Stage::Waiting) && round.is_due(server, cx.now) {
-            server.forget_delivered(cx);
+            round.forget_delivered(server, cx);
             round.stage = Stage::Due(last_change);
         }
         let last_saved = server.server().last_saved();

@@ -69,7 +69,7 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
         stop(server);
     }
     let backup = format!("backup {} --folder {}", machine.path("old"), machine.path(3));
-    succeeds(&backup, "its cluster has removed");
+    fails(&backup, "its cluster has removed");
     succeeds(
         &format!("status {}", machine.address(2)),
         &format!("\n5       {}", machine.address(5)),
@@ -247,7 +247,7 @@ fn the_folders_of_survivors_become_a_backup() {
         |file, folder| format!("backup {} --folder {}", machine.path(file), machine.path(folder));
     fails(&backup("old", 1), "another");
     drop([first, second].map(KillOnDrop));
-    succeeds(&format!("{} {}/", backup("old", 3), machine.path(3)), "may be missing");
+    fails(&format!("{} {}/", backup("old", 3), machine.path(3)), "may be missing");
     succeeds(&format!("{} {}", backup("whole", 2), machine.path(3)), "are a majority");
     succeeds(&format!("restore {} {}", machine.path("whole"), machine.path(4)), "restored");
     let new = machine.start_alone(4, &[]);

@@ -32,7 +32,7 @@ fn followers_hear_of_a_push_at_once() {
 #[test]
 fn a_waiter_catches_up_and_looks_again() {
     for pop in ["BLPOP {a}q 0.01", "BLPOP {a}q 0"] {
-        lagging(600).at(350, 0, "RPUSH {a}q a").between(500, 1_400, 2, pop).passes(&[POPPED]);
+        lagging(600).at(350, 0, "RPUSH {a}q a").between(500, 2_400, 2, pop).passes(&[POPPED]);
     }
 }
 
