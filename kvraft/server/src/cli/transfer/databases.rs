@@ -4,8 +4,9 @@ use super::copy::Copier;
 use super::source::Source;
 use super::target::Target;
 use super::wire::command;
-use crate::client::keys_by_database;
+use crate::client::{has_groups, keys_by_database};
 use crate::output::warn;
+use kvraft_resp::ErrorReply;
 use kvraft_store::DATABASES;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,28 +32,48 @@ pub enum Selected {
 type Sizes = BTreeMap<u32, u64>;
 
 /// Counts the keys of a cluster. Its `INFO` would lack what its server hasn't applied yet.
-fn count_keys(source: &mut Source) -> Result<Sizes, String> {
-    let mut sizes = keys_by_database(&source.before.info);
+///
+/// Also returns the databases that may have keys, but can't be counted: the user may not read them,
+/// and `INFO` shows only one group.
+fn count_keys(source: &mut Source) -> Result<(Sizes, Vec<u32>), String> {
+    let (mut sizes, mut unknown) = (keys_by_database(&source.before.info), Vec::new());
     for number in 0..DATABASES.into() {
-        if let Selected::Refused(_) = source.select(number)? {
+        if let Selected::Refused(error) = source.select(number)? {
+            if ErrorReply::parse(&error).is_some_and(ErrorReply::is_denied) {
+                unknown.push(number);
+            }
             continue;
         }
         let reply = source.ask(command!["DBSIZE"])?;
         match reply.number() {
             Some(0) => drop(sizes.remove(&number)),
             Some(count) => drop(sizes.insert(number, count)),
-            None if reply.is_denied() => {}
+            None if reply.is_denied() => unknown.push(number),
             None => return Err(source.failure(reply.error().unwrap_or_default())),
         }
     }
-    Ok(sizes)
+    let has_groups = has_groups(&source.before.info);
+    unknown.retain(|number| has_groups && !sizes.contains_key(number));
+    Ok((sizes, unknown))
 }
 
 /// Returns the numbers that the copied databases have at the source.
 pub fn copy(choice: &Choice, source: &mut Source, target: &mut Target) -> Result<Vec<u32>, String> {
     let is_cluster = source.address.is_cluster();
-    let sizes =
-        if is_cluster { count_keys(source)? } else { keys_by_database(&source.before.info) };
+    let (sizes, unknown) = if is_cluster {
+        count_keys(source)?
+    } else {
+        (keys_by_database(&source.before.info), Vec::new())
+    };
+    if matches!(choice, Choice::All)
+        && let Some(first) = unknown.first()
+    {
+        target.report.warnings.push(format!(
+            "left out: databases that this user may not read: {}, such as {first}. Export as an \
+             admin, or choose with --database",
+            unknown.len()
+        ));
+    }
     let numbers: BTreeMap<u32, u32> = match choice {
         // Database 0 can have keys although `INFO` is refused, or has left them out.
         Choice::All => sizes.keys().chain(&[0]).map(|number| (*number, *number)).collect(),
