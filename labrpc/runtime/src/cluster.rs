@@ -219,7 +219,7 @@ impl Cluster {
             roster: Roster::default(),
             old_copies,
             voters: Vec::new(),
-            guard: Guard::new(access),
+            guard: Guard::new(*access),
             waiting: None,
         };
         cluster.check_no_copy()?;

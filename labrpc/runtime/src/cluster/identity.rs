@@ -23,7 +23,7 @@ pub struct Identity {
     pub(super) folders: Vec<u32>,
     /// The added servers whose folders this server refuses.
     pub(super) old_copies: BTreeSet<u16>,
-    pub(super) access: Record,
+    pub(super) access: Box<Record>,
 }
 
 /// What changes of the list of servers mean for a folder.
@@ -52,7 +52,7 @@ impl Identity {
             standing: Standing::default(),
             membership: Membership::None,
             old_copies: BTreeSet::new(),
-            access: Record::default(),
+            access: Box::default(),
         }
     }
 
@@ -186,6 +186,7 @@ impl Identity {
             .ok_or("the file is damaged: the line 'refused …' needs numbers of servers")?;
         let [access, keys] = ["access", "secret-keys"].map(|it| field(it).unwrap_or_default());
         let access = Record::parse(access, keys)
+            .map(Box::new)
             .ok_or("the file is damaged: the line 'access …' or 'secret-keys …' is invalid")?;
         Ok(Self { me, founders, standing, membership, folders, old_copies, access })
     }

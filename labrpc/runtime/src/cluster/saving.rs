@@ -37,7 +37,7 @@ impl Cluster {
     pub(super) fn text(&self, membership: Membership) -> String {
         let (founders, standing, folders) =
             (self.servers.clone(), self.standing.clone(), self.folders.clone());
-        let (old_copies, access) = (self.old_copies.clone(), self.guard.record.clone());
+        let (old_copies, access) = (self.old_copies.clone(), Box::new(self.guard.record.clone()));
         Identity { me: self.me, founders, standing, membership, folders, old_copies, access }.text()
     }
 }
