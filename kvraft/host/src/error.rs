@@ -124,6 +124,8 @@ pub enum HostError {
     FolderOfMachine(PathBuf),
     /// A `Machine` was started with the data directory of a `Service`.
     FolderOfService(PathBuf),
+    /// The data directory has no state of its own, but this data directory or backup within it.
+    BesideData(PathBuf),
     /// The service can't load its initial state, for this reason.
     InvalidService(String),
     /// The log or the snapshot has something that this program can't decode.
@@ -179,6 +181,17 @@ impl fmt::Display for HostError {
                 "{} has the data of a `Service` or of the key/value store, which this program \
                  can't read. Use another folder",
                 folder.display()
+            ),
+            Self::BesideData(found) => write!(
+                f,
+                "the server would begin empty, and ignore the data in {}. {}. For an empty state, \
+                 choose another data directory",
+                found.display(),
+                if found.is_file() {
+                    "Restore that backup into a new directory"
+                } else {
+                    "Start it on that directory"
+                }
             ),
             Self::InvalidService(why) => write!(
                 f,

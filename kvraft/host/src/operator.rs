@@ -23,6 +23,7 @@ mod stopped;
 pub use admin::MembershipClient;
 pub use error::{AdminError, BackupError, Delay, RestoreError, Unusable};
 pub use ignored::check_ignored;
+pub(crate) use ignored::refuse_empty_start;
 pub use stopped::{
     BackupReport, LatestDataDir, OnLoss, check_losses, empty_report, is_data_directory,
     report_cluster, report_unused, save_alone, save_cluster,

@@ -8,6 +8,7 @@ use crate::frontend::GatewayFrontend;
 use crate::health::{self, Questions};
 use crate::last_backup::LastBackup;
 use crate::monitoring::{Monitoring, Pages, Published, ports};
+use crate::operator::refuse_empty_start;
 use crate::options::Options;
 use crate::password;
 use crate::program::{Program, WithProgram};
@@ -65,6 +66,7 @@ impl Prepared {
         wording: Wording,
         flags: u64,
     ) -> Result<Self, HostError> {
+        refuse_empty_start(&options.data)?;
         options.follow_data_dir()?;
         let setup = Setup::of::<S>(options.peers.len() as u16, options.config(), options.max_data);
         let setup = setup.with_service_flags(flags);

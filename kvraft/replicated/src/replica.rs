@@ -52,6 +52,7 @@ use requests::{Requests, Settings};
 use service::MachineService;
 use status::{SharedStatus, Status};
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// A server that runs in this program. Every server takes calls and reads, whether it leads or not.
@@ -81,6 +82,7 @@ impl<M: Machine> Replica<M> {
         prepared: Prepared,
         service: MachineService<M>,
         settings: Settings,
+        folder: PathBuf,
         password: Option<String>,
         access: Access<M>,
     ) -> Result<Self, ServerError> {
@@ -94,7 +96,8 @@ impl<M: Machine> Replica<M> {
             metrics: prepared.published(),
             backlogs: Backlogs::new(),
         });
-        let mut program = MachineProgram { shared: Arc::clone(&shared), requests };
+        let mut program =
+            MachineProgram { shared: Arc::clone(&shared), requests, unmarked_folder: Some(folder) };
         let (inbox, woken) = (Arc::clone(&shared.inbox), shared.woken.clone());
         let connect = move || {
             Port::new(
@@ -331,6 +334,8 @@ impl<M: Machine> fmt::Debug for Replica<M> {
 struct MachineProgram<M: Machine> {
     shared: Arc<Shared<M>>,
     requests: Requests<M>,
+    /// The data directory, until it is marked as that of a server in the minority.
+    unmarked_folder: Option<PathBuf>,
 }
 
 impl<M: Machine> Program<MachineService<M>> for MachineProgram<M> {
@@ -343,6 +348,11 @@ impl<M: Machine> Program<MachineService<M>> for MachineProgram<M> {
     ) {
         self.requests.add(self.shared.inbox.take(), cx.now);
         self.requests.advance(clients, server, cx, status);
+        if let Some(difference) = self.requests.reason_to_stop()
+            && let Some(folder) = self.unmarked_folder.take()
+        {
+            difference::mark_folder(&folder, difference);
+        }
     }
 
     fn before_boot(&mut self, now: Instant) -> Option<Instant> {

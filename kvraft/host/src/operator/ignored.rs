@@ -1,23 +1,49 @@
-//! Notices data that a start of `kvraft` would ignore.
+//! Notices data that the start of a server would ignore.
 
 use super::backup::HEADER;
+use crate::error::HostError;
 use runtime::internal::FolderState;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-/// Looks in `data` for backups, and for data directories other than the `used` ones. Fails if the
-/// store would begin empty beside them. Returns a warning if it has data of its own.
-pub fn check_ignored(data: &Path, used: &[PathBuf]) -> Result<Option<String>, String> {
+/// A data directory or a backup that a start wouldn't use.
+enum Ignored {
+    BesideOwnData(PathBuf),
+    BesideEmptyState(PathBuf),
+}
+
+/// Looks in `data` for backups, and for data directories other than the `used` ones.
+fn find_ignored(data: &Path, used: &[PathBuf]) -> Option<Ignored> {
     let inside = entries(data);
     let deeper: Vec<_> = inside.iter().flat_map(|it| entries(it)).collect();
     let all = [&[data.into()], &inside[..], &deeper].concat();
     let ignored = all.iter().find(|it| !used.contains(it) && has_data(it));
     if used.iter().any(|it| has_data(it)) {
-        return Ok(ignored.map(|it| format!("the data in {} isn't used", it.display())));
+        return ignored.cloned().map(Ignored::BesideOwnData);
     }
     let backup = || inside.iter().find(|it| is_backup(it));
-    let Some(found) = ignored.or_else(backup) else { return Ok(None) };
+    ignored.or_else(backup).cloned().map(Ignored::BesideEmptyState)
+}
+
+/// Fails if a server of any service would begin empty beside data in its data directory.
+pub(crate) fn refuse_empty_start(data: &Path) -> Result<(), HostError> {
+    match find_ignored(data, &[data.into()]) {
+        Some(Ignored::BesideEmptyState(found)) => Err(HostError::BesideData(found)),
+        _ => Ok(()),
+    }
+}
+
+/// Fails with advice for `kvraft` if the store would begin empty beside data in `data`. Returns a
+/// warning if one of the `used` directories has data of its own.
+pub fn check_ignored(data: &Path, used: &[PathBuf]) -> Result<Option<String>, String> {
+    let found = match find_ignored(data, used) {
+        None => return Ok(None),
+        Some(Ignored::BesideOwnData(it)) => {
+            return Ok(Some(format!("the data in {} isn't used", it.display())));
+        }
+        Some(Ignored::BesideEmptyState(it)) => it,
+    };
     let path = found.display();
     let serve = format!(
         "'kvraft serve --data {path}' for that one server, with --id and --peers at its first start"

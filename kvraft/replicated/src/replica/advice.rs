@@ -20,6 +20,7 @@ const MAKE_CERTIFICATES: &str = if runtime::internal::HAS_TLS {
 pub fn host(error: &HostError) -> ServerError {
     let kind = match error {
         HostError::OtherServer { .. }
+        | HostError::BesideData(_)
         | HostError::FolderOfMachine(_)
         | HostError::FolderOfService(_) => Kind::WrongDirectory,
         HostError::InvalidService(_) | HostError::Unreadable(_) => Kind::Unreadable,

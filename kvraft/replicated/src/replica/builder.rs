@@ -3,6 +3,7 @@
 use super::Replica;
 use super::access::Access;
 use super::advice;
+use super::difference::check_folder;
 use super::error::{ServerError, ServerErrorKind};
 use super::machine::Machine;
 use super::port::Port;
@@ -66,7 +67,7 @@ impl<M: Machine> Builder<M> {
             max_output: 1 << 30,
             max_clients: 64,
         };
-        Self { id, options, timeout: TIMEOUT, stops_in_minority: false, access: Access::NONE }
+        Self { id, options, timeout: TIMEOUT, stops_in_minority: true, access: Access::NONE }
     }
 
     /// Sets this server's data directory, which is created if it is missing. The default for server
@@ -126,10 +127,10 @@ impl<M: Machine> Builder<M> {
         self
     }
 
-    /// Lets this server end if a majority agrees on a state or a reply, and this server
-    /// [differs](crate::Status::difference). By default, it only reports that.
+    /// Sets whether this server ends, and refuses to start again, if a majority agrees on a state or
+    /// a reply from which it [differs](crate::Status::difference). The default is true.
     ///
-    /// The majority may be the wrong side, and the cluster then has one server less for failures.
+    /// Turn it off only to make a backup from this server when the majority is the wrong side.
     pub fn stop_in_minority(mut self, stop: bool) -> Self {
         self.stops_in_minority = stop;
         self
@@ -143,11 +144,16 @@ impl<M: Machine> Builder<M> {
     ///
     /// # Errors
     /// If an option is invalid, if a port or the folder is in use, or if the state can't be loaded.
+    /// Also if the server has been in the minority, or would begin empty beside data in its folder.
     pub fn start(self, initial: M) -> Result<Replica<M>, ServerError> {
         let identity = Identity::try_read(&self.options.data);
         let identity = identity.map_err(|error| advice::host(&error.into()))?;
         self.check(identity)
             .map_err(|why| ServerError::new(ServerErrorKind::InvalidOption, why))?;
+        let folder = self.options.data.clone();
+        if self.stops_in_minority {
+            check_folder(&folder)?;
+        }
         let service = service_of(initial)?;
         let password = self.options.password.clone();
         let prepared = Prepared::new::<MachineService<M>, Port<M>>(self.options, advice::WORDING);
@@ -158,7 +164,7 @@ impl<M: Machine> Builder<M> {
             time_of_day: UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64,
             stopwatch: Stopwatch::Real,
         };
-        Replica::start(prepared, service, settings, password, self.access)
+        Replica::start(prepared, service, settings, folder, password, self.access)
     }
 
     fn check(&self, identity: Option<Identity>) -> Result<(), String> {
@@ -255,6 +261,7 @@ pub fn backup_folders<M: Machine>(
     folders: &[impl AsRef<Path>],
     initial: M,
 ) -> Result<bool, ServerError> {
+    folders.iter().try_for_each(|it| check_folder(it.as_ref()))?;
     let service = service_of(initial)?;
     let report = save_cluster(backup.as_ref(), folders, service, true, OnLoss::Refuse)
         .map_err(|error| advice::backup(&error))?;
@@ -272,6 +279,7 @@ pub fn salvage_folders<M: Machine>(
     folders: &[impl AsRef<Path>],
     initial: M,
 ) -> Result<BackupReport, ServerError> {
+    folders.iter().try_for_each(|it| check_folder(it.as_ref()))?;
     let service = service_of(initial)?;
     save_cluster(backup.as_ref(), folders, service, true, OnLoss::Salvage)
         .map_err(|error| advice::backup(&error))

@@ -1,7 +1,14 @@
 //! What a program learns when its servers differ.
 
+use super::comparison::LOG;
+use super::error::{ServerError, ServerErrorKind};
+use kvraft_host::HostError;
 use serde::Serialize;
-use std::fmt;
+use std::path::Path;
+use std::{fmt, fs};
+
+/// The file in the data directory of a server that has been in the minority. It has the reason.
+const MARK: &str = "differs";
 
 /// Says that this server and others have computed different things from the same log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -45,6 +52,26 @@ impl fmt::Display for Difference {
         }
         Ok(())
     }
+}
+
+/// Notes that a server is in the minority. After a restart, it would otherwise serve its state until
+/// it has compared that again.
+pub(super) fn mark_folder(folder: &Path, difference: &Difference) {
+    let file = folder.join(MARK);
+    if let Err(error) = runtime::internal::replace_file(&file, &format!("{difference}\n")) {
+        log::error!(target: LOG, "can't write {}: {error}. Don't restart this server", file.display());
+    }
+}
+
+/// Refuses the data directory of a server that has been in the minority.
+pub(super) fn check_folder(folder: &Path) -> Result<(), ServerError> {
+    let file = folder.join(MARK);
+    if !file.exists() {
+        return Ok(());
+    }
+    let why = HostError::Differs(fs::read_to_string(&file).unwrap_or_default().trim().into());
+    let message = format!("{why}. If the majority is the wrong side, delete {}", file.display());
+    Err(ServerError::new(ServerErrorKind::Differs, message))
 }
 
 /// Returns a text such as "server 2" or "servers 2 and 3".

@@ -30,7 +30,7 @@ fn different_initial_states_are_reported_and_no_server_stops_without_a_majority(
     let cluster = Cluster::new(3);
     let servers = [1, 2, 3].map(|id| {
         let initial = Till::<First> { sum: id as u64, ..Till::default() };
-        cluster.builder(id).stop_in_minority(true).start(initial).unwrap()
+        cluster.builder(id).start(initial).unwrap()
     });
     for server in &servers {
         let found = difference(server, 2);
@@ -59,11 +59,10 @@ fn an_initial_state_that_a_snapshot_replaces_raises_no_alarm() {
 }
 
 #[test]
-fn a_changed_operation_is_reported_with_its_index_and_the_minority_may_stop() {
+fn a_changed_operation_is_reported_with_its_index_and_the_minority_stops_for_good() {
     let cluster = Cluster::new(3);
     let old = [1, 2].map(|id| start::<First>(&cluster, id));
-    let new = cluster.builder(3).stop_in_minority(true);
-    let new = new.start(Till::<Second<FeeAtOnce>>::default()).unwrap();
+    let new = start::<Second<FeeAtOnce>>(&cluster, 3);
     assert_agrees(&new);
     get(old[0].call(Op::Pay(100)));
     get(old[0].call(Op::Pay(200)));
@@ -83,6 +82,10 @@ fn a_changed_operation_is_reported_with_its_index_and_the_minority_may_stop() {
             (index, &[3][..], false)
         );
     }
+    let initial = Till::<Second<FeeAtOnce>>::default;
+    assert_eq!(cluster.builder(3).start(initial()).unwrap_err().kind(), ServerErrorKind::Differs);
+    let rescue = replicated::salvage_folders(cluster.path(9), &[cluster.path(3)], initial());
+    assert_eq!(rescue.unwrap_err().kind(), ServerErrorKind::Differs);
     Admin::new(&cluster.peers).remove(3).unwrap();
     get(old[0].wait_for_status(|it| it.difference.is_none().then_some(())));
 }

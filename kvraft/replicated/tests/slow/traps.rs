@@ -183,6 +183,14 @@ fn a_state_that_comes_back_as_another_is_not_saved_or_copied() {
 }
 
 #[test]
+fn a_server_does_not_begin_empty_beside_data() {
+    let cluster = Cluster::new(1);
+    get(cluster.start(1).call(Op::Count));
+    let above = cluster.builder(1).data(cluster.path(1).parent().unwrap());
+    assert_eq!(above.start(Flags::default()).unwrap_err().kind(), ServerErrorKind::WrongDirectory);
+}
+
+#[test]
 fn a_dropped_call_never_begins_and_a_detached_one_does() {
     let cluster = Cluster::new(2);
     let server = cluster.start(1);

@@ -151,3 +151,13 @@ fn a_server_frees_its_ports() {
         assert_eq!(server.call(Op::Take), Ok(ticket));
     }
 }
+
+#[test]
+fn a_server_does_not_begin_empty_beside_data() {
+    let (folder, peers) = (tempfile::tempdir().unwrap(), format!("127.0.0.1:{}", free_port()));
+    let start =
+        |data: &Path| Running::start(&server_options(&peers, data, &[]), Tickets::default());
+    assert_eq!(start(&folder.path().join("1")).unwrap().call(Op::Take), Ok(1));
+    let why = start(folder.path()).err().unwrap();
+    assert!(why.contains("would begin empty"), "{why}");
+}
