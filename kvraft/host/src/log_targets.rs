@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 /// The target of each file that logs.
-const TARGETS: [(&str, &str); 10] = [
+const TARGETS: [(&str, &str); 11] = [
     ("addresses.rs", "kvraft_server::serve::addresses"),
     ("calls.rs", "replicated::calls"),
     ("departures.rs", "replicated::host::departures"),
@@ -15,6 +15,7 @@ const TARGETS: [(&str, &str); 10] = [
     ("last_backup.rs", "replicated::host::last_backup"),
     ("members.rs", "replicated::members"),
     ("monitoring.rs", "kvraft_server::metrics"),
+    ("prepared.rs", "kvraft_server::serve"),
     ("thread.rs", "kvraft_server::running"),
     ("warnings.rs", "kvraft_server::frontend"),
 ];

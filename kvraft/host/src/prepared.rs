@@ -16,10 +16,13 @@ use crate::protocol::Protocol;
 use kvraft_rsm::Service;
 use kvraft_rsm::internal::check_state;
 use kvraft_rsm::recorded::Setup;
-use runtime::internal::{KeepaliveOptions, has_no_data, send_keepalives};
+use runtime::internal::{KeepaliveOptions, has_no_data, log_target, send_keepalives};
 use runtime::{Node, RecordingOptions};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The log target, by which users filter.
+const LOG: &str = "kvraft_server::serve";
 
 /// How often a busy server tells the others that it is alive.
 const KEEPALIVES_PER_ELECTION_TIMEOUT: u32 = 8;
@@ -103,7 +106,7 @@ impl Prepared {
         node.limit_unsent(options.max_output);
         node.set_access(options.access())?;
         if options.allows_weaker_access {
-            log::warn!(
+            log::warn!(target: log_target(LOG),
                 "weaker access is allowed, so the port for servers asks for no password. Take that \
                  option away once all servers are changed"
             );
