@@ -104,6 +104,8 @@ pub struct Admin<T> {
     pub speed: Option<u64>,
     /// The layout of a store that gets its first groups by a join. Added in version 0.5.0.
     pub layout: Layout,
+    /// Replaces [`Plan::has_independent_databases`] at a join.
+    pub has_independent_databases: Option<bool>,
     rng: Rng,
     client: ClientId,
     seq: Seq,
@@ -139,7 +141,16 @@ impl<T: Transport> Admin<T> {
         let mut rng = Rng::new(seed);
         let client = ClientId::random(&mut rng);
         let layout = Layout::Strings;
-        Self { transport, speed: None, layout, rng, client, seq: Seq::default(), writes: 0 }
+        Self {
+            transport,
+            speed: None,
+            layout,
+            has_independent_databases: None,
+            rng,
+            client,
+            seq: Seq::default(),
+            writes: 0,
+        }
     }
 
     async fn ask(&mut self, server: &str, to: Option<Name>, ask: Ask) -> Result<Reply, String> {

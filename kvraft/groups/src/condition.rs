@@ -4,8 +4,12 @@ use super::encodings::SECOND_OPINION;
 use super::failure_detector::FailureDetector;
 use super::view::View;
 use super::{Ask, Request};
-use kvraft_store::group::GroupId;
+use kvraft_rsm::Gateway;
+use kvraft_store::Store;
+use kvraft_store::group::{GroupId, LEVEL, Membership};
+use kvraft_store::handover::Phase;
 use labrpc::Instant;
+use raft::Consensus;
 use std::time::Duration;
 
 /// For how long others must address a cluster without groups, before that counts. For a moment,
@@ -25,9 +29,6 @@ const OPINION_LIFETIME: Duration = Duration::from_secs(10);
 /// What the clients of a server can expect from its store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
-    /// The cluster knows no groups, but servers of a store take it for one of theirs. It has
-    /// probably lost its data.
-    pub is_taken_for_group: bool,
     /// The groups whose commands fail at once.
     pub silent: Vec<GroupId>,
     /// Another server of this group reaches a silent group.
@@ -36,11 +37,24 @@ pub struct Condition {
     pub misrouted_slots: usize,
 }
 
+/// Why the replica of a server must serve no client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Invalid {
+    /// The cluster knows no groups, but a store has just taken it for one. It may be joining.
+    Addressed,
+    /// That has lasted, so the cluster has probably lost its data. Only a join ends this.
+    TakenForGroup,
+    /// The store has given this group up, and serves its slots elsewhere.
+    GivenUp,
+}
+
 /// What a server has heard about itself. Its [`Condition`] is computed from that.
 #[derive(Default)]
 pub(super) struct Health {
     /// When others first and last took this cluster for a group.
     addressed: Option<(Instant, Instant)>,
+    /// Whether that has ever lasted.
+    pub is_taken_for_group: bool,
     /// When to ask for the next second opinion.
     ask_at: Option<Instant>,
     /// How many were asked for.
@@ -52,7 +66,22 @@ pub(super) struct Health {
 impl Health {
     pub fn on_addressed(&mut self, now: Instant) {
         let lasting = self.addressed.filter(|(_, last)| now < *last + ADDRESSED_LIFETIME);
-        self.addressed = Some((lasting.map_or(now, |(first, _)| first), now));
+        let first = lasting.map_or(now, |(first, _)| first);
+        self.addressed = Some((first, now));
+        self.is_taken_for_group |= now.since(first) >= MIN_ADDRESSED;
+    }
+
+    /// Returns why this server's replica is wrong. `own` is what that knows of the groups.
+    #[inline]
+    pub fn invalid(&self, now: Instant, own: Option<&Membership>, view: &View) -> Option<Invalid> {
+        match own {
+            Some(own) => is_given_up(own, view).then_some(Invalid::GivenUp),
+            None if self.is_taken_for_group => Some(Invalid::TakenForGroup),
+            None => {
+                let (_, last) = self.addressed?;
+                (now < last + ADDRESSED_LIFETIME).then_some(Invalid::Addressed)
+            }
+        }
     }
 
     pub fn on_reached(&mut self, now: Instant) {
@@ -78,17 +107,34 @@ impl Health {
     }
 
     pub fn condition(&self, now: Instant, view: &View, detector: &FailureDetector) -> Condition {
-        let is_lasting = |(first, last): (Instant, Instant)| {
-            last.since(first) >= MIN_ADDRESSED && now < last + ADDRESSED_LIFETIME
-        };
         let is_reached = self.reached_at.is_some_and(|at| now < at + OPINION_LIFETIME);
         Condition {
-            is_taken_for_group: view.plan.is_none() && self.addressed.is_some_and(is_lasting),
             silent: detector.groups().collect(),
             is_cut_off: is_reached && unheard(view, detector).is_some(),
             misrouted_slots: view.misrouted_slots(),
         }
     }
+}
+
+/// Returns whether a server without groups seems to have all that its cluster has. One that is only
+/// behind has its data directory marked as soon as it has a leader, and gets further entries.
+pub(super) fn lacks_group<R: Consensus>(gateway: &Gateway<Store, R>) -> bool {
+    let server = gateway.server();
+    let has_applied_all = server.applied() >= server.raft().status().last.index;
+    let may_be_behind = server.disk_level() >= LEVEL && !has_applied_all;
+    server.may_vote() && gateway.leader().is_some() && !may_be_behind
+}
+
+/// Returns whether the latest plan has given up a group. Later plans drop such a group, as they do
+/// one that has left. But a group that has left has no slots.
+fn is_given_up(own: &Membership, view: &View) -> bool {
+    let Some(plan) = view.plan.as_ref().filter(|it| it.era() > 0) else { return false };
+    if plan.group(own.me()).is_some() {
+        return false;
+    }
+    // Only the replica's own plan counts here, because a replica may lag behind its group.
+    let has_slots = own.slots().runs().any(|(_, it)| it.is(Phase::Serving));
+    view.is_lost(own.me()) || (has_slots && !own.is_living())
 }
 
 /// Returns a silent group of which no server replies. If one does, the trouble is in that group.

@@ -3,7 +3,7 @@
 //!
 //! The same holds for the variants `Ask::Sizes` and `Answer::Sizes`.
 
-pub use crate::condition::Condition;
+pub use crate::condition::{Condition, Invalid};
 pub use crate::encodings::as_withdrawal;
 pub use crate::message::Sizes;
 pub use crate::visits::{Visit, as_visit};
@@ -28,6 +28,12 @@ use std::time::Duration;
 pub trait MemberExt {
     /// Returns what the clients of this server can expect.
     fn condition(&self, now: Instant) -> Condition;
+
+    /// Returns why this server must serve no client, if it knows that its replica is wrong.
+    fn invalid<R: Consensus>(&self, gateway: &Gateway<Store, R>, now: Instant) -> Option<Invalid>;
+
+    /// Notes that this server was [taken for a group](Invalid::TakenForGroup) before its start.
+    fn set_taken_for_group(&mut self);
 
     /// Returns a [line](describe_route) for each run of slots whose owner this server knows.
     fn routes(&self) -> String;
@@ -123,6 +129,15 @@ pub trait MemberExt {
 impl MemberExt for Member {
     fn condition(&self, now: Instant) -> Condition {
         self.health.condition(now, &self.view, &self.detector)
+    }
+
+    #[inline]
+    fn invalid<R: Consensus>(&self, gateway: &Gateway<Store, R>, now: Instant) -> Option<Invalid> {
+        self.health.invalid(now, membership(gateway), &self.view)
+    }
+
+    fn set_taken_for_group(&mut self) {
+        self.health.is_taken_for_group = true;
     }
 
     fn routes(&self) -> String {

@@ -63,13 +63,13 @@ mod voters;
 pub use message::{Answer, Ask, Name, Reply, Request, Survey};
 pub use view::is_fulfilled;
 
-use condition::Health;
+use condition::{Health, lacks_group};
 use contacts::Trouble;
 use encodings::{GROUP_IS_BUSY, Outcome, SECOND_OPINION, SURVEY, TRY_AGAIN, ping};
 use failure_detector::FailureDetector;
 use internal::MemberExt;
 use kvraft_rsm::{ClientId, Finished, Gateway, MessageOf, NoAnswer, Once, OnceOp, Seq, SessionId};
-use kvraft_store::group::{GroupId, LEVEL, Membership};
+use kvraft_store::group::{GroupId, Membership};
 use kvraft_store::internal::{Pin, PinRefusal};
 use kvraft_store::{Command, Response, Store};
 use labrpc::{Context, Instant, NodeId, Rng};
@@ -289,9 +289,7 @@ impl Member {
         let name = membership(gateway).map(|it| (it.plan().store, it.me()));
         let answer = match ask {
             _ if to.is_some() && name.is_none() => {
-                // A server that is only behind has its folder marked as soon as it has a leader.
-                let server = gateway.server();
-                if server.disk_level() < LEVEL && server.may_vote() && gateway.leader().is_some() {
+                if lacks_group(gateway) {
                     self.health.on_addressed(cx.now);
                 }
                 Answer::NoGroup

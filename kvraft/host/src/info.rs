@@ -9,10 +9,8 @@ use crate::metrics::Kind::{Counter, Gauge, Text};
 use crate::metrics::{Metric, Section, metric, redis};
 use crate::protocol::{HostInfo, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use crate::view::{ClusterView, Member};
-use kvraft_rsm::Service;
-use kvraft_rsm::internal::CatchUp;
-use kvraft_rsm::internal::ChangeRequest;
-use kvraft_rsm::internal::OfflineState;
+use kvraft_rsm::internal::{CatchUp, ChangeRequest, OfflineState};
+use kvraft_rsm::{ClientId, Seq, Service};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister, Rng};
 use raft::Consensus;
@@ -206,6 +204,10 @@ impl<S: Service> HostInfo for NodeView<'_, S> {
 
     fn routes(&self) -> String {
         self.dispatch.routes()
+    }
+
+    fn latest_number(&self, session: ClientId) -> Option<Seq> {
+        self.server.server().service().latest_number(session)
     }
 
     fn random_key(&self, database: u8, rng: &mut Rng) -> Option<Bytes> {

@@ -1,7 +1,7 @@
 //! What a client's protocol and its server need from each other.
 
 use crate::view::ClusterView;
-use kvraft_rsm::{Gateway, NoAnswer, Seq, Service, SessionId};
+use kvraft_rsm::{ClientId, Gateway, NoAnswer, Seq, Service, SessionId};
 use labgob::Bytes;
 use labrpc::{Instant, Process, Rng};
 use raft::Raft;
@@ -249,6 +249,11 @@ pub trait HostInfo {
     /// Returns the answer to `ROUTES`.
     fn routes(&self) -> String {
         String::new()
+    }
+
+    /// Returns the number of a session's latest write, as far as this server's replica knows.
+    fn latest_number(&self, _session: ClientId) -> Option<Seq> {
+        None
     }
 
     /// See [`Hooks::random_key`].

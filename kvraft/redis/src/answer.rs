@@ -28,6 +28,9 @@ pub(crate) const RANDOM_PAGE: u32 = 32;
 
 const TOO_MANY_KEYS: &str = "ERR too many keys match: use SCAN, which returns them in pages";
 
+const KEYS_NOT_AT_ONCE: &str = "ERR too many keys for a server without the feature 'types' to \
+    read at one moment: use SCAN, which returns them in pages";
+
 const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys \
     to make room, or start the servers with a higher limit";
 
@@ -207,6 +210,11 @@ impl Answer {
                     );
                     return None;
                 }
+                // Only a split database has given up that `KEYS` reads one state.
+                if last.is_some() && !shared.is_split() {
+                    *self = Self::Refused(KEYS_NOT_AT_ONCE.into());
+                    return None;
+                }
                 // The rest of a much longer page would be sent in vain.
                 Some(Command::Scan { after: Some(last?.clone()), limit: 2 * compared.len() as u32 })
             }
@@ -248,8 +256,8 @@ impl Answer {
 
     /// Writes the response to a call that hasn't failed.
     pub fn write_reply(response: &Response, writer: &mut Writer) {
-        // If a client reuses a number of `ONCE` by mistake, the response is that of its earlier
-        // command, and can be a bare value.
+        // If a client reuses a number of `ONCE` at another server, the response is that of its
+        // earlier command, and can be a bare value.
         let is_resp = |bytes: &[u8]| bytes.ends_with(b"\r\n") && RESP_TYPES.contains(&bytes[0]);
         match response {
             Response::Value(Some(reply)) if is_resp(reply) => {
@@ -412,7 +420,7 @@ fn write_page(
     steps: &mut usize,
 ) {
     let (compared, last) = cut_page(keys, is_last, pattern, steps);
-    let cursor = shared.cursors.borrow_mut().advance(from, last);
+    let cursor = shared.cursors.borrow_mut().advance(shared.database(), from, last);
     let is_match = |key: &&Bytes| pattern.is_none_or(|pattern| pattern.matches(key));
     let matching: Vec<&Bytes> = compared.iter().filter(is_match).collect();
     writer.array(2);
@@ -428,8 +436,9 @@ fn write_chosen_keys(from: u64, reply: &[u8], writer: &mut Writer, shared: &Shar
         return writer.error(UNEXPECTED);
     };
     let last = if words[0] == *b"more" { words.get(1).map(Bytes::from) } else { None };
+    let cursor = shared.cursors.borrow_mut().advance(shared.database(), from, last.as_ref());
     writer.array(2);
-    writer.bulk(shared.cursors.borrow_mut().advance(from, last.as_ref()).to_string().as_bytes());
+    writer.bulk(cursor.to_string().as_bytes());
     writer.bulks(&words.from(2).collect::<Vec<_>>());
 }
 

@@ -133,6 +133,11 @@ impl Batch {
         self.items.is_empty()
     }
 
+    /// Returns whether an item asks the store anything.
+    pub fn has_commands(&self) -> bool {
+        !self.commands.is_empty()
+    }
+
     /// Returns whether the store is doing a request.
     pub fn is_waiting(&self) -> bool {
         matches!(self.stage, Stage::Measuring(_) | Stage::Sent { .. })

@@ -212,7 +212,16 @@ impl Clients {
 
     /// Returns the clients that have sent a command for keys.
     pub fn users_of_store(&self) -> Vec<Slot> {
-        let is_meant = |client: &Client| client.activity.has_used_store && !client.is_killed;
+        self.alive(|client| client.activity.has_used_store)
+    }
+
+    /// Returns the clients that wait for keys or messages.
+    pub fn listeners(&self) -> Vec<Slot> {
+        self.alive(|client| client.activity.is_blocked || client.is_subscribed())
+    }
+
+    fn alive(&self, is_meant: impl Fn(&Client) -> bool) -> Vec<Slot> {
+        let is_meant = |client: &Client| is_meant(client) && !client.is_killed;
         let all = (0..self.slots.len()).map(Slot);
         all.filter(|slot| self.slots[slot.0].as_ref().is_some_and(is_meant)).collect()
     }

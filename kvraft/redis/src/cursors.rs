@@ -19,7 +19,8 @@ const MAX_FIRST: usize = 16;
 ///
 /// For clients, a cursor is a number, but the store needs the key after which it continues. So this
 /// table maps numbers to keys. All connections share it, because a client may continue a scan on
-/// another connection.
+/// another connection. A cursor works only in its own database: in another one, it would skip keys,
+/// and show a user where the key of another user stands among its own.
 ///
 /// The table is bounded, but a scan that goes on never loses its place because of other scans. If a
 /// client continues with a cursor, it doesn't need the one before, so a scan takes two entries,
@@ -42,6 +43,7 @@ pub struct Cursors {
 
 #[derive(Debug)]
 struct Cursor {
+    database: u8,
     key: Bytes,
     /// The cursor with which the client got this one.
     before: Option<u64>,
@@ -73,15 +75,16 @@ impl Cursors {
 
     /// Returns a cursor that stands for the keys after this one. Calls with the same key usually
     /// return the same cursor, so tools that only ever read the first page need no space.
-    pub fn add(&mut self, key: &Bytes) -> u64 {
+    pub fn add(&mut self, database: u8, key: &Bytes) -> u64 {
         // After half of `MAX_SIZE`, a new cursor is better, because the oldest are forgotten first.
         let is_new = |added| self.added - added < MAX_SIZE / 2;
-        let is_same = |number| self.known.get(&number).is_some_and(|cursor| cursor.key == *key);
+        let is_same = |number| self.get(database, number) == Some(key);
         let known = self.first.iter().find(|&&(number, added)| is_new(added) && is_same(number));
         if let Some(&(number, _)) = known {
             return number;
         }
-        let number = self.insert(Cursor { key: key.clone(), before: None, is_shared: true });
+        let number =
+            self.insert(Cursor { database, key: key.clone(), before: None, is_shared: true });
         self.first.push_back((number, self.added));
         if self.first.len() > MAX_FIRST {
             self.first.pop_front();
@@ -92,16 +95,19 @@ impl Cursors {
     /// Returns the next cursor of a client that has continued with the cursor `from`. `last` is the
     /// last key of its page, or `None` if no keys follow: then the next cursor is 0, the end of the
     /// scan.
-    pub fn advance(&mut self, from: u64, last: Option<&Bytes>) -> u64 {
+    pub fn advance(&mut self, database: u8, from: u64, last: Option<&Bytes>) -> u64 {
         // The client has `from`, so it doesn't need the cursor before. It needs `from` again if it
         // loses this answer.
         let before = self.known.get_mut(&from).and_then(|cursor| cursor.before.take());
         self.pass(before);
         match last {
-            Some(key) if from == 0 => self.add(key),
-            Some(key) => {
-                self.insert(Cursor { key: key.clone(), before: Some(from), is_shared: false })
-            }
+            Some(key) if from == 0 => self.add(database, key),
+            Some(key) => self.insert(Cursor {
+                database,
+                key: key.clone(),
+                before: Some(from),
+                is_shared: false,
+            }),
             None => {
                 self.pass(Some(from));
                 0
@@ -109,9 +115,9 @@ impl Cursors {
         }
     }
 
-    /// Returns the key of a cursor, or `None` if the cursor is unknown or forgotten.
-    pub fn get(&self, cursor: u64) -> Option<&Bytes> {
-        self.known.get(&cursor).map(|cursor| &cursor.key)
+    /// Returns the key of a cursor, or `None` if the database has no such cursor.
+    pub fn get(&self, database: u8, cursor: u64) -> Option<&Bytes> {
+        self.known.get(&cursor).filter(|it| it.database == database).map(|it| &it.key)
     }
 
     fn insert(&mut self, cursor: Cursor) -> u64 {
@@ -160,8 +166,8 @@ mod tests {
 
     /// Does a scan of many pages, and returns its last cursor.
     fn scan(cursors: &mut Cursors, pages: usize) -> u64 {
-        let last = (0..pages).fold(0, |cursor, page| cursors.advance(cursor, Some(&key(page))));
-        assert_eq!(cursors.advance(last, None), 0);
+        let last = (0..pages).fold(0, |cursor, page| cursors.advance(0, cursor, Some(&key(page))));
+        assert_eq!(cursors.advance(0, last, None), 0);
         last
     }
 
@@ -169,17 +175,17 @@ mod tests {
     #[ignore = "long"]
     fn a_scan_goes_on_whatever_others_do() {
         let mut cursors = Cursors::new(u64::MAX);
-        let first = cursors.advance(0, Some(&key(0)));
-        let second = cursors.advance(first, Some(&key(1)));
-        let third = cursors.advance(second, Some(&key(2)));
+        let first = cursors.advance(0, 0, Some(&key(0)));
+        let second = cursors.advance(0, first, Some(&key(1)));
+        let third = cursors.advance(0, second, Some(&key(2)));
         for _ in 0..3 {
             assert!(scan(&mut cursors, 100_000) < 1 << 53);
         }
         for page in 0..200_000 {
-            cursors.advance(0, Some(&key(page % 10))); // tools that read only the first page
+            cursors.advance(0, 0, Some(&key(page % 10))); // tools that read only the first page
         }
-        assert_eq!(cursors.get(third), Some(&key(2)));
-        assert_eq!(cursors.get(second), Some(&key(1)), "the client may repeat its call");
+        assert_eq!(cursors.get(0, third), Some(&key(2)));
+        assert_eq!(cursors.get(0, second), Some(&key(1)), "the client may repeat its call");
         assert!(cursors.size < 2 * MAX_PASSED, "{}", cursors.size);
     }
 
@@ -190,24 +196,24 @@ mod tests {
         for _ in 0..20 {
             scan(&mut cursors, 1_000);
         }
-        assert_eq!(cursors.get(last), Some(&key(9)));
-        let repeated = cursors.advance(last, Some(&key(10)));
-        assert_eq!(cursors.get(repeated), Some(&key(10)));
+        assert_eq!(cursors.get(0, last), Some(&key(9)));
+        let repeated = cursors.advance(0, last, Some(&key(10)));
+        assert_eq!(cursors.get(0, repeated), Some(&key(10)));
     }
 
     #[test]
     #[ignore = "long"]
     fn the_oldest_abandoned_scans_are_forgotten() {
         let mut cursors = Cursors::new(0);
-        let numbers: Vec<u64> = (0..200_000).map(|number| cursors.add(&key(number))).collect();
+        let numbers: Vec<u64> = (0..200_000).map(|number| cursors.add(0, &key(number))).collect();
         assert!(cursors.size <= MAX_SIZE);
-        assert_eq!(cursors.get(numbers[0]), None);
-        assert_eq!(cursors.get(numbers[100_000]), Some(&key(100_000)));
-        assert_eq!(cursors.get(numbers[199_999] + 1), None);
+        assert_eq!(cursors.get(0, numbers[0]), None);
+        assert_eq!(cursors.get(0, numbers[100_000]), Some(&key(100_000)));
+        assert_eq!(cursors.get(0, numbers[199_999] + 1), None);
         for number in 0..200_000 {
-            let first = cursors.add(&key(0));
-            cursors.advance(first, Some(&key(number)));
-            assert!(cursors.get(first).is_some(), "a cursor that is given again is still known");
+            let first = cursors.add(0, &key(0));
+            cursors.advance(0, first, Some(&key(number)));
+            assert!(cursors.get(0, first).is_some(), "a cursor that is given again is still known");
         }
     }
 }

@@ -29,7 +29,7 @@ use kvraft_store::{Command, Response, Store};
 use labrpc::Instant;
 use memory::Reclaimer;
 use polls::Polls;
-use raft::Index;
+use raft::{Consensus, Index};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -77,6 +77,8 @@ pub struct Driver {
     owes_writes: bool,
     /// The end of the last [pause after a freeze](PAUSE_AFTER_FREEZE).
     paused_until: Option<Instant>,
+    /// The last entry that the log had when the server started. `None` before the first step.
+    last_at_start: Option<Index>,
     /// The last applied entry.
     applied: Index,
     /// The last entry whose replies the runtime has taken.
@@ -114,6 +116,7 @@ impl Driver {
             has_execution: false,
             owes_writes: false,
             paused_until: None,
+            last_at_start: None,
             applied: Index::BEFORE_FIRST,
             answered: Index::BEFORE_FIRST,
             finished: VecDeque::new(),
@@ -150,7 +153,7 @@ impl Driver {
         self.shared.sentinel.borrow_mut().me = number;
     }
 
-    /// Sets the names that `SENTINEL MASTERS` lists.
+    /// Sets the names by which clients of Sentinel ask for this store.
     pub fn set_master_names(&self, names: Vec<String>) {
         self.shared.sentinel.borrow_mut().names = names.into_iter().collect();
     }
@@ -305,10 +308,12 @@ impl Driver {
                 hub.on_visit(visit, database, &question, &Table, &self.shared, cx.now);
             }
         }
+        let last_entry = || Consensus::status(server.server().raft()).last.index;
+        let last_at_start = *self.last_at_start.get_or_insert_with(last_entry);
         if let Some(notifications) =
             server.unrecorded_service().take_notifications(hub.has_waiters())
         {
-            hub.on_notifications(*notifications, cx.now);
+            hub.on_notifications(*notifications, last_at_start, cx.now);
         }
         if hub.is_used() || self.polls.is_used() || self.failover.is_asking() {
             while let Some(result) = router.next_finished() {

@@ -78,6 +78,7 @@ pub struct Subcommand {
     pub local: Option<Local>,
     /// What it needs beyond the right of the entry.
     pub right: Right,
+    pub works_in_multi: bool,
 }
 
 /// Which words of a command are keys, as `COMMAND` tells it.
@@ -133,6 +134,8 @@ pub enum Route {
     AllDatabases,
     /// Its plain form is good only if this server's own replica has the database.
     OwnReplica,
+    /// Its plain form isn't atomic, so it is only for a split database.
+    LeaderIfWhole,
     /// Its plain form is only for the scripts of lock libraries.
     ByScript(fn(Arguments<'_>, &ScriptCache) -> ScriptKind),
     /// Only servers send it, to the leader.
@@ -250,7 +253,7 @@ pub const fn write(name: &'static str, arity: i64, summary: &'static str, run: O
 
 /// Describes a subcommand that its entry's own function handles.
 pub const fn subcommand(name: &'static str, arity: i64) -> Subcommand {
-    Subcommand { name, arity, local: None, right: Right::None }
+    Subcommand { name, arity, local: None, right: Right::None, works_in_multi: true }
 }
 
 /// Describes a subcommand that the connection answers.
@@ -259,6 +262,11 @@ pub const fn local_subcommand(name: &'static str, arity: i64, run: Local) -> Sub
 }
 
 impl Subcommand {
+    /// Says that it changes the server, which a transaction that aborts couldn't undo.
+    pub const fn not_in_multi(self) -> Self {
+        Self { works_in_multi: false, ..self }
+    }
+
     pub const fn needs(self, right: Right) -> Self {
         Self { right, ..self }
     }

@@ -32,3 +32,12 @@ pub fn too_long_pattern() -> String {
 }
 
 pub const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
+
+/// Returns the error for pub/sub outside the only database that has channels.
+pub fn no_channels(channel_database: u8) -> String {
+    format!(
+        "ERR this store has several groups, and keeps all channels in database \
+         {channel_database}: SELECT it for pub/sub. 'kvraft join --independent-databases' gives \
+         each database its own channels"
+    )
+}

@@ -60,7 +60,8 @@ use kvraft_store::internal::calls::{Mode, Notifications};
 use kvraft_store::{DATABASES, Response, Store};
 use labrpc::Instant;
 use operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
-use queries::{Kills, Question};
+use queries::{Kills, Question, is_kill};
+use raft::Index;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::iter;
@@ -109,7 +110,7 @@ impl Receivers for Audience {
         } else {
             Some(&self.own)
         };
-        channels.map_or(0, |it| it.subscribers.count_receivers(space, channel))
+        channels.map_or(0, |it| it.subscribers.count_receivers(database, space, channel))
     }
 }
 
@@ -263,7 +264,15 @@ impl Hub {
     }
 
     /// Takes the messages and the changed keys that the replica has applied.
-    pub fn on_notifications(&mut self, notifications: Notifications, now: Instant) {
+    ///
+    /// `last_at_start` is the last entry that the log had when the server started. A `CLIENT KILL`
+    /// up to there may have its reply already, and must not hit this server's new clients.
+    pub fn on_notifications(
+        &mut self,
+        notifications: Notifications,
+        last_at_start: Index,
+        now: Instant,
+    ) {
         let own = &mut self.audience.own;
         let has_gap = notifications.has_gap || own.backlog.is_full();
         if has_gap {
@@ -283,6 +292,7 @@ impl Hub {
                 Some(number) => {
                     self.archive.add((published.database, number), published.message, now);
                 }
+                None if published.entry <= last_at_start && is_kill(&published.message) => {}
                 None => own.backlog.add(published),
             }
         }

@@ -35,6 +35,7 @@
 //! | `answer`, `sweep`, `repeated` | make the answers from the responses of the store |
 //! | `locks`, `times` | translate lock scripts and TTLs for the store |
 //! | `shared`, `scripts`, [`cursors`] | what all connections of a server share |
+//! | `sessions` | who owns a session of `ONCE`, and which command has its number |
 //! | `clients`, `mailbox` | who is connected, and what the hub has for each client |
 //! | [`users`], `failed_logins` | who may connect |
 //! | `units` | says which commands of a request the leader does together |
@@ -84,6 +85,7 @@ mod repeated;
 mod requests;
 mod scripts;
 mod sentinel;
+mod sessions;
 mod shared;
 mod stats;
 mod sweep;

@@ -74,7 +74,7 @@ pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>)
         Route::ByLevel(_) => anywhere(Path::Offered),
         Route::AllDatabases if situation.has_groups => anywhere(Path::Store),
         Route::AllDatabases if situation.database == 0 => anywhere(Path::Offered),
-        Route::AllDatabases => anywhere(Path::Leader),
+        Route::AllDatabases | Route::LeaderIfWhole => anywhere(Path::Leader),
         Route::ByScript(kind_of) => match kind_of(arguments, &situation.scripts.borrow()) {
             ScriptKind::Lua => if_whole(Path::Leader),
             ScriptKind::Unknown if (situation.is_level_used)() => if_whole(Path::Leader),

@@ -272,6 +272,10 @@ impl Connection {
         };
         let mut call = command.call();
         let Some(wait) = waits(&call.words) else { return false };
+        if self.shared.refusal.get().is_some() {
+            self.refuse();
+            return true;
+        }
         call.is_resp3 = self.writer.is_resp3;
         if once.is_some() {
             call.mode = Mode::Try;
@@ -409,7 +413,7 @@ impl Protocol<Store> for Connection {
     fn refuse(&mut self) {
         self.batch = Batch::default();
         self.selecting = None;
-        self.writer.error(ErrorReply::Loading.text());
+        self.writer.error(self.shared.refusal.get().unwrap_or(ErrorReply::Loading.text()));
         self.is_closing = true;
     }
 

@@ -9,11 +9,13 @@ mod replies;
 pub use choice::{Choice, Report};
 pub use replies::{Question, other_voters};
 
+use crate::errors::shown;
 use choice::Reports;
 use kvraft_host::host_and_port;
 use kvraft_resp::Arguments;
 use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::time::Duration;
 
 /// The channel on which a Sentinel announces a new master.
@@ -26,23 +28,19 @@ pub const MASTER_DOWN: &str = "+sdown";
 pub const FAILOVER_TOPICS: [&[u8]; 3] =
     [SWITCH_MASTER.as_bytes(), MASTER_DOWN.as_bytes(), b"[-+]sdown"];
 
+/// The name of the master, unless the operator gives others.
+const DEFAULT_NAME: &str = "mymaster";
+
 /// A server that was full gets no new clients for this long. Otherwise the master could change
 /// with each client that leaves.
 const FULL_PAUSE: Duration = Duration::from_secs(10);
 
-/// How many names a server learns from its clients, and how long each can be.
-const MAX_NAMES: usize = 1_000;
-const MAX_NAME_BYTES: usize = 256;
-
-/// With this many names, a server learns no more from clients that haven't logged in.
-const MAX_NAMES_WITHOUT_LOGIN: usize = 100;
-
 #[derive(Default)]
 pub struct Sentinel {
-    /// The names that `SENTINEL MASTERS` lists. Any other name means the same cluster.
+    /// The names of the master. Only the operator adds any, because all lead to the same keys.
     pub names: BTreeSet<String>,
-    /// The names for which clients have asked any server.
-    pub learned: BTreeSet<String>,
+    /// Whether the log says that a client has asked for another name.
+    has_warned: bool,
     /// Whether a client has asked this server, or was sent here by another one.
     pub is_used: bool,
     /// The number of the server to name, from 1. `None` while clients should wait.
@@ -63,6 +61,10 @@ pub struct Sentinel {
 }
 
 impl Sentinel {
+    pub fn new() -> Self {
+        Self { names: [DEFAULT_NAME.into()].into(), ..Self::default() }
+    }
+
     /// Returns the condition of this server, which has this many connections at both ports.
     pub fn report(&mut self, connections: usize, now: Instant) -> Report {
         if self.max_clients.is_some_and(|max| connections - self.clients_at_port >= max) {
@@ -77,19 +79,14 @@ impl Sentinel {
     }
 
     /// Takes the encoded [`Report`] of a follower, and returns this leader's encoded [`Choice`].
-    /// If the learned names follow the report, they follow the choice too.
+    /// Servers up to version 0.8.0 append names to a report, which are ignored.
     pub fn on_report(&mut self, report: &[u8], connections: usize, now: Instant) -> Vec<u8> {
         self.is_used = true;
-        let mut own_names = Vec::new();
-        if let Ok((report, names)) = labgob::decode_prefix(report) {
+        if let Ok((report, _)) = labgob::decode_prefix(report) {
             self.reports.add(report, now);
-            if !names.is_empty() {
-                self.learn_all(names);
-                own_names = labgob::encode(&self.learned);
-            }
         }
         let own = self.report(connections, now);
-        [labgob::encode(&self.reports.choose(own, now)), own_names].concat()
+        labgob::encode(&self.reports.choose(own, now))
     }
 
     /// Learns the ports of the other servers from a choice, and returns its master.
@@ -99,26 +96,17 @@ impl Sentinel {
         choice.master
     }
 
-    /// Remembers the name that a client has for its master, to announce changes under it. Returns
-    /// false if that is impossible, so that the client would miss a failover.
-    pub fn learn(&mut self, name: &[u8], has_logged_in: bool) -> bool {
-        let Ok(name) = str::from_utf8(name) else { return false };
-        let limit = if has_logged_in { MAX_NAMES } else { MAX_NAMES_WITHOUT_LOGIN };
-        // Clients split an announcement at its spaces.
-        let is_word = (1..=MAX_NAME_BYTES).contains(&name.len())
-            && !name.contains(|it: char| it.is_whitespace() || it.is_control());
-        if is_word && self.learned.len() < limit {
-            self.learned.insert(name.into());
+    /// Returns whether the master has this name. Logs the first name that it doesn't have.
+    pub fn check_name(&mut self, name: &[u8]) -> bool {
+        let is_known = self.names.iter().any(|it| it.as_bytes() == name);
+        if !is_known && !mem::replace(&mut self.has_warned, true) {
+            log::warn!(
+                "a client has asked for the unknown master '{}'. Correct its settings, or add \
+                 the name to --master-names",
+                shown(name).escape_debug()
+            );
         }
-        self.names.contains(name) || self.learned.contains(name)
-    }
-
-    /// Learns the encoded names of another server. A client asks one server for its master, but
-    /// must hear from the others if that one fails.
-    pub fn learn_all(&mut self, names: &[u8]) {
-        for name in labgob::decode::<BTreeSet<String>>(names).unwrap_or_default() {
-            self.learn(name.as_bytes(), true);
-        }
+        is_known
     }
 }
 

@@ -7,13 +7,14 @@ use crate::limits::Limits;
 use crate::quotas::{Quota, Quotas};
 use crate::scripts::cache::ScriptCache;
 use crate::sentinel::Sentinel;
+use crate::sessions::Sessions;
 use crate::stats::{SlowLog, Stats};
-use crate::users::{CurrentUsers, Users};
+use crate::users::{CurrentUsers, DatabaseSet, Users};
 use kvraft_resp::ErrorReply;
 use kvraft_rsm::ClientId;
 use kvraft_store::Command;
 use kvraft_store::MAX_COMMAND;
-use kvraft_store::group::Layout;
+use kvraft_store::group::{Layout, Plan};
 use kvraft_store::internal::calls::CallOffer;
 use kvraft_store::slots::slot_of;
 use labgob::Bytes;
@@ -67,6 +68,7 @@ pub struct Shared {
     pub(crate) users: Arc<CurrentUsers>,
     pub(crate) failed_logins: RefCell<FailedLogins>,
     pub(crate) sentinel: RefCell<Sentinel>,
+    pub(crate) sessions: RefCell<Sessions>,
     pub(crate) stats: Stats,
     pub(crate) quotas: Quotas,
     /// Differs at each start.
@@ -93,6 +95,12 @@ pub struct Shared {
     rng: RefCell<Rng>,
     /// `None` unless the store has groups.
     layout: Cell<Option<Layout>>,
+    /// See [`Plan::channel_database`].
+    pub(crate) channel_database: Cell<Option<u8>>,
+    /// The databases in which clients have published or subscribed since the start.
+    pub(crate) pubsub_databases: RefCell<DatabaseSet>,
+    /// Why this server serves no keys, if it knows that its data is wrong.
+    pub(crate) refusal: Cell<Option<&'static str>>,
     /// See [`select`](Self::select).
     selected: Cell<Option<u8>>,
     /// The messages that have reached a subscriber in another database.
@@ -114,10 +122,11 @@ impl Shared {
     pub(crate) fn with_users(users: Arc<CurrentUsers>, random: u64) -> Rc<Self> {
         let cursors = RefCell::new(Cursors::new(random));
         Rc::new(Self {
+            sessions: RefCell::new(Sessions::new(&users)),
             users,
             orders: Cell::new(0),
             failed_logins: RefCell::default(),
-            sentinel: RefCell::default(),
+            sentinel: RefCell::new(Sentinel::new()),
             stats: Stats::new(),
             quotas: Quotas::default(),
             run_id: sha1_smol::Sha1::from(random.to_le_bytes()).digest(),
@@ -137,6 +146,9 @@ impl Shared {
             clock_offset: Cell::new(ClockOffset::None),
             rng: RefCell::new(Rng::new(random)),
             layout: Cell::new(None),
+            channel_database: Cell::new(None),
+            pubsub_databases: RefCell::default(),
+            refusal: Cell::new(None),
             selected: Cell::new(None),
             crossing: Cell::default(),
             cross_slot: Cell::default(),
@@ -189,6 +201,11 @@ impl Shared {
 
     pub(crate) fn selected(&self) -> Option<u8> {
         self.selected.get()
+    }
+
+    /// Returns the database of the client that is being served.
+    pub(crate) fn database(&self) -> u8 {
+        self.selected().unwrap_or(0)
     }
 
     /// Returns this server's limit for the selected database, if it has one that applies.
@@ -369,13 +386,24 @@ impl SharedWithGroups {
 
     /// Notes that the store has groups. The keys of a split database are in the order of their
     /// slots from then on, so old cursors would miss some.
-    pub fn use_groups(&self, layout: Layout) {
+    pub fn use_groups(&self, plan: &Plan) {
+        self.0.channel_database.set(plan.channel_database());
+        let layout = plan.layout();
         if self.0.layout.replace(Some(layout)).is_some() {
             return;
         }
         self.0.has_databases.set(layout != Layout::Strings);
         if layout != Layout::Whole {
             self.0.cursors.replace(Cursors::new(self.0.rng().next_u64()));
+        }
+    }
+
+    /// Sets the error that clients get in place of keys and messages, and disconnects those that
+    /// wait for any. `None` ends that.
+    pub fn set_refusal(&self, error: Option<&'static str>) {
+        if self.0.refusal.replace(error).is_none() && error.is_some() {
+            let clients = self.0.clients.borrow().listeners();
+            self.0.kill(&clients);
         }
     }
 

@@ -2,7 +2,6 @@
 
 use kvraft_host::is_equal;
 use kvraft_host::metrics::{Kind::Gauge, Metric, metric};
-use kvraft_rsm::{ClientId, SessionId};
 use kvraft_store::DATABASES;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -85,20 +84,6 @@ impl User {
         }
     }
 
-    /// Returns the session that this user means by a name in `ONCE`.
-    ///
-    /// Names are easy to guess. With the session of another client, a user could read that client's
-    /// latest reply, or make the store skip its next write.
-    pub(crate) fn own_session(&self, named: SessionId) -> SessionId {
-        if self.role == Role::Admin {
-            return named;
-        }
-        let mut hash = sha1_smol::Sha1::from(named.client.get().to_le_bytes());
-        hash.update(self.name.as_bytes());
-        let bytes = *hash.digest().bytes().first_chunk().expect("SHA-1 has 20 bytes");
-        SessionId { client: ClientId::new(u64::from_le_bytes(bytes)), ..named }
-    }
-
     /// Returns whether this user may do all that another one may.
     pub(crate) fn may_do_all_of(&self, other: &Self) -> bool {
         (0..DATABASES).all(|database| self.right_in(database) >= other.right_in(database))
@@ -129,6 +114,10 @@ impl Users {
     /// Returns the user of a client that hasn't logged in, if the server has no password.
     pub(crate) fn anonymous(&self) -> Option<Arc<User>> {
         self.named(DEFAULT.as_bytes()).filter(|user| user.passwords.is_empty())
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &User> {
+        self.0.iter().map(|user| &**user)
     }
 
     pub(crate) fn named(&self, name: &[u8]) -> Option<Arc<User>> {

@@ -161,6 +161,11 @@ impl<S: Service> Once<S> {
         self.memory.writes
     }
 
+    /// Returns the number of a session's latest write, if the session is remembered.
+    pub fn latest_number(&self, session: ClientId) -> Option<Seq> {
+        self.memory.latest_number(session)
+    }
+
     /// Removes the sessions from the [first part](Service::first_part) of a saved state, so that
     /// another cluster can begin with it. That cluster refuses the sessions of the old one: it
     /// doesn't know what they have done since the state was saved.

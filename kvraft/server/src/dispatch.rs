@@ -12,6 +12,7 @@ use kvraft_rsm::{Finished, Seq, SessionId};
 use kvraft_store::{Command, Response, Store};
 use labrpc::Instant;
 use runtime::Output;
+use std::path::Path;
 use std::rc::Rc;
 
 /// The [`Dispatch`] of the key/value store.
@@ -28,6 +29,11 @@ impl StoreDispatch {
     pub fn new(shared: Rc<Shared>, links: impl Sockets + 'static, servers: Vec<String>) -> Self {
         let driver = Driver::new(&shared, servers.clone());
         Self { groups: Groups::new(shared, links, servers), driver }
+    }
+
+    /// Lets the server remember across restarts that a store has taken it for one of its groups.
+    pub(crate) fn use_data_directory(&mut self, directory: &Path) {
+        self.groups.use_data_directory(directory);
     }
 
     /// Moves slots and databases in parcels of about this size, to test long copies.

@@ -358,6 +358,7 @@ impl Serve {
         let servers = prepared.figures.servers.clone();
         let limits = self.limits.get();
         prepared.send_keepalives(limits.max_execution());
+        let directory = self.data.clone();
         let protocol = move || {
             let shared = match users {
                 Some(users) => shared_with_users(users, random),
@@ -366,6 +367,7 @@ impl Serve {
             shared.set_time_of_day(time_of_day);
             shared.limit_input(max_input);
             let mut dispatch = StoreDispatch::new(shared, links, servers);
+            dispatch.use_data_directory(&directory);
             dispatch.driver.set_limits(limits);
             dispatch.driver.limit_databases(&database_limits);
             dispatch.driver.set_server(me);

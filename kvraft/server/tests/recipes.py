@@ -493,7 +493,7 @@ def use_alerts(links):
     if links:
         alerts.add_cut_off("a server of one cluster is cut off", figures, links)
 
-    administer("join", address(3), "--force", "--wait")
+    administer("join", address(3), "--split", "--wait")
     # The last server has been idle from its start. Its figures must be up to date nevertheless.
     figures = with_groups(["1", "1", "1", "2", None])
     alerts.add_healthy("two groups, and a cluster that hasn't joined yet", figures)

@@ -210,7 +210,8 @@ class Groups(Kvraft):
 
     async def start(self) -> None:
         await asyncio.gather(super().start(), self.second.start())
-        if not await self.change("join", f"{HOST}:{self.second.ports[0]}", "--whole"):
+        choices = ["--whole", "--independent-databases"]
+        if not await self.change("join", f"{HOST}:{self.second.ports[0]}", *choices):
             raise OSError("the second group can't join")
         self.background(self.keep_moving())
 

@@ -79,6 +79,9 @@ pub struct Case {
     /// What the first join makes of the databases.
     #[serde(default)]
     pub(crate) layout: Layout,
+    /// Whether only one database has channels after the first join.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_one_channel_database: bool,
     /// The timeout of each clerk. A case with clerks has no other clients.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) clerk_timeouts_ms: Vec<u64>,

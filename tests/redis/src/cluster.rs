@@ -216,7 +216,8 @@ impl<'a> Cluster<'a> {
         self.check_count()?;
         self.check_runs()?;
         self.wait_for_short_logs()?;
-        self.insist(1, ["FLUSHALL", "SET {a}0 1", "GET {a}0"].map(String::from).into())
+        let flush = if self.case.has_one_channel_database { "FLUSHDB" } else { "FLUSHALL" };
+        self.insist(1, [flush, "SET {a}0 1", "GET {a}0"].map(String::from).into())
     }
 
     /// Repeats a pipeline at each of the first servers, until nothing is refused for the moment.

@@ -72,6 +72,7 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
         clients: Vec::new(),
         databases: Vec::new(),
         layout: Layout::Strings,
+        has_one_channel_database: false,
         clerk_timeouts_ms: Vec::new(),
         clerks: ClerkOptions::default(),
         planted: None,

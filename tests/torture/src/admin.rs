@@ -116,7 +116,8 @@ impl Admin {
 
     /// Lets a group join while there are no faults. Repeats that for up to `limit`, because servers may have just started.
     pub fn join(&self, group: usize, groups: &mut Groups, limit: Duration) -> Result<(), String> {
-        let words = ["join", self.peers(group), "--store", self.member()].map(String::from);
+        let words = ["join", self.peers(group), "--split", "--store", self.member()];
+        let words = words.map(String::from);
         let end = Instant::now() + limit;
         while !self.run(&words, || false)? {
             groups.check()?;

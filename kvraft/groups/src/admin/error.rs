@@ -43,8 +43,8 @@ pub enum ErrorKind {
     Unavailable,
     /// The password or the certificates don't fit a server. Added in version 0.8.0.
     Denied,
-    /// The first join would split database 0, whose clients need it whole. Nothing has changed.
-    /// Added in version 0.8.0.
+    /// The first join lacks the choice whether to split database 0. Nothing has changed. Added in
+    /// version 0.8.0.
     NeedsLayout,
     /// A join would take something else from clients. Nothing has changed. Added in version 0.8.0.
     BreaksClients,
@@ -99,8 +99,8 @@ impl Error {
                 format!("{message}, as in 'kvraft leave {} --lost'", all.join(","))
             }
             ErrorKind::NeedsLayout => format!(
-                "{message}. --whole keeps database 0 in one group, with all of this; --split gives \
-                 it up there"
+                "{message}. --whole keeps database 0 in one group, with all commands; --split \
+                 spreads it over the groups, with only strings"
             ),
             ErrorKind::BreaksClients => format!("{message}; --force joins nevertheless"),
             _ => message,

@@ -79,10 +79,17 @@ impl<T: Transport> Admin<T> {
         };
         let mut plan = with_group(&previous, id, &new.servers);
         plan.wishes = placed.wishes.map(|it| if *it == GroupId::default() { id } else { *it });
+        self.choose_independence(&mut plan);
         let plan = self.change(&previous, plan).await?;
         self.tell_if_restored(&old, &plan).await?;
         self.tell_if_restored(&new, &plan).await?;
         Ok((plan, id))
+    }
+
+    fn choose_independence(&self, plan: &mut Plan) {
+        if let Some(choice) = self.has_independent_databases {
+            plan.has_independent_databases = choice;
+        }
     }
 
     /// Gives the plan to a group whose own plan lacks addresses, because it comes from a backup.
@@ -121,7 +128,8 @@ impl<T: Transport> Admin<T> {
             self.check_addresses(new).await?;
         }
         let plan = Plan::new(GroupId::new(self.rng.next_u64()), first.servers.clone());
-        let plan = plan.with_layout(self.layout);
+        let mut plan = plan.with_layout(self.layout);
+        self.choose_independence(&mut plan);
         let placed = self.fit_first_share(&plan, new).await?;
         let found = plan.guard(GroupOp::Found(plan.clone()));
         let Err(error) = self.submit(&first.servers, None, found).await else {

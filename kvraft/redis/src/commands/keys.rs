@@ -17,9 +17,14 @@ use crate::shared::Shared;
 use crate::sweep::Sweep;
 use crate::users::Right;
 use kvraft_resp::{Arguments, Copied, parse_integer};
+use kvraft_store::group::Layout;
 use kvraft_store::internal::calls::{Call, Effect, Value};
 use kvraft_store::{Command, Response};
 use labgob::Bytes;
+
+const FLUSHALL_NOT_AT_ONCE: &str = "ERR this store has several groups, so it can't clear all \
+    databases at one moment: send FLUSHDB in each. After 'kvraft join --independent-databases', \
+    FLUSHALL clears one after the other";
 
 pub const COMMANDS: &[Entry] = &[
     plain_write("del", -2, "Deletes keys, and returns how many there were", delete).keys(1, -1),
@@ -66,7 +71,8 @@ pub const COMMANDS: &[Entry] = &[
     .any_key()
     .sharing(Sharing::Alone)
     .not_plain_in_multi()
-    .on_draft(keys_at_once),
+    .on_draft(keys_at_once)
+    .route(Route::LeaderIfWhole),
     plain_read("randomkey", 1, "Returns a random key", random_key_in_pages)
         .no_keys()
         .any_key()
@@ -166,7 +172,7 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    fn parse(arguments: Arguments<'a>, shared: &Shared) -> Result<Self, String> {
+    fn parse(arguments: Arguments<'a>, database: u8, shared: &Shared) -> Result<Self, String> {
         let cursor: u64 = parse(&arguments[1]).ok_or("ERR invalid cursor")?;
         let (mut pattern, mut limit, mut kind) = (None, 10, None);
         let mut options = arguments.from(2);
@@ -184,8 +190,11 @@ impl<'a> Scan<'a> {
         }
         let after = match cursor {
             0 => None,
-            _ => Some(shared.cursors.borrow().get(cursor).cloned().ok_or_else(|| {
-                format!("ERR cursor {cursor} is unknown to this server. Start again with SCAN 0")
+            _ => Some(shared.cursors.borrow().get(database, cursor).cloned().ok_or_else(|| {
+                format!(
+                    "ERR cursor {cursor} is unknown to this server, or belongs to another \
+                     database. Start again with SCAN 0"
+                )
             })?),
         };
         Ok(Self { cursor, after, limit: limit.try_into().unwrap_or(u32::MAX), pattern, kind })
@@ -198,7 +207,8 @@ fn has_type_option(arguments: Arguments<'_>) -> bool {
 
 /// `SCAN`, in a store that has only strings, or without the option `TYPE`.
 fn scan(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
-    let Scan { cursor, after, limit, pattern, kind } = Scan::parse(arguments, shared)?;
+    let Scan { cursor, after, limit, pattern, kind } =
+        Scan::parse(arguments, shared.database(), shared)?;
     let pattern = pattern.map(|it| Pattern::new(it).ok_or_else(too_long_pattern)).transpose()?;
     if kind.is_some_and(|kind| !is(kind, "string")) {
         return Ok(Answer::NoKeys);
@@ -214,7 +224,8 @@ fn prepare_scan_of_type(
     shared: &Shared,
     _: &Engine,
 ) -> Built {
-    let Scan { cursor, after, limit, pattern, kind } = Scan::parse(arguments, shared)?;
+    let Scan { cursor, after, limit, pattern, kind } =
+        Scan::parse(arguments, shared.database(), shared)?;
     call.words = vec![
         "scan-type".into(),
         kind.ok_or(SYNTAX_ERROR)?.into(),
@@ -228,7 +239,7 @@ fn prepare_scan_of_type(
 /// Replies with `more` or `end`, the last key of the page, and those of its keys that match.
 fn scan_type(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let limit = integer(&words[3])? as u32;
-    let page = page_of_type(db, &words[1], &words[2], words.get(4).cloned(), limit)?;
+    let page = page_of_type(db, Some(&words[1]), &words[2], words.get(4).cloned(), limit)?;
     out.array(2 + page.matching.len());
     out.bulk(if page.is_last { "end" } else { "more" })?;
     out.bulk(page.last_key.unwrap_or_default())?;
@@ -238,11 +249,11 @@ fn scan_type(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 fn scan_in_script(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let copied = Copied::of(words);
     let shared = db.host.shared;
-    let Scan { cursor, after, limit, pattern, kind } = Scan::parse(copied.arguments(), shared)?;
-    let Some(kind) = kind else { return db.run_plain(scan, words, out) };
+    let Scan { cursor, after, limit, pattern, kind } =
+        Scan::parse(copied.arguments(), db.database, shared)?;
     let page = page_of_type(db, kind, pattern.unwrap_or(b"*"), after, limit)?;
     let continue_after = if page.is_last { None } else { page.last_key };
-    let next = shared.cursors.borrow_mut().advance(cursor, continue_after.as_ref());
+    let next = shared.cursors.borrow_mut().advance(db.database, cursor, continue_after.as_ref());
     out.array(2).bulk(next.to_string())?;
     out.bulks(page.matching.iter())
 }
@@ -256,7 +267,7 @@ struct Page {
 
 fn page_of_type(
     db: &mut Db<'_>,
-    kind: &[u8],
+    kind: Option<&[u8]>,
     pattern_text: &[u8],
     after: Option<Bytes>,
     limit: u32,
@@ -268,7 +279,7 @@ fn page_of_type(
     let mut page = Page { matching: Vec::new(), last_key: keys.last().cloned(), is_last };
     for key in keys {
         db.work(pattern.cost(&key))?;
-        if is(kind, type_name(db, &key)) && pattern.matches(&key) {
+        if kind.is_none_or(|it| is(it, type_name(db, &key))) && pattern.matches(&key) {
             page.matching.push(key);
         }
     }
@@ -329,6 +340,10 @@ fn clear_all(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -
         return clear(arguments, shared, to);
     }
     check_flush(arguments)?;
+    // Independent databases and a split one are explicit choices, which give up the one moment.
+    if shared.channel_database.get().is_some() && shared.layout() == Some(Layout::Whole) {
+        return Err(FLUSHALL_NOT_AT_ONCE.into());
+    }
     let (sweep, first) = Sweep::clear_all(shared);
     to.push(first);
     Ok(Answer::Swept(sweep))

@@ -8,6 +8,7 @@ use crate::draft::reply::{Done, Limit, Out, ensure};
 use crate::draft::words::integer;
 use crate::engine::Engine;
 use crate::entry::{Entry, InMulti, Route, local, subcommand, write};
+use crate::errors::no_channels;
 use crate::hub::queries::Question;
 use crate::hub::subscribers::{CHANNELS, MAX_CHANNEL, SHARD_CHANNELS};
 use crate::sentinel::SWITCH_MASTER;
@@ -69,6 +70,12 @@ fn publish(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, space: u8) -> Done {
     ensure(words[1].len() <= MAX_CHANNEL, Limit::Fixed("has a channel of more than 1024 bytes"))?;
     // Clients connect to the address in such a message, and send their passwords there.
     ensure(*words[1] != *SWITCH_MASTER.as_bytes(), "ERR only the servers publish on this channel")?;
+    if matches!(space, CHANNELS | SHARD_CHANNELS) {
+        if let Some(only) = db.channel_database().filter(|it| *it != db.database) {
+            return Err(no_channels(only).into());
+        }
+        db.host.shared.pubsub_databases.borrow_mut().insert(db.database);
+    }
     let message = Message { space, channel: words[1].clone(), payload: words[2].clone() };
     out.count(db.host.audience.count_receivers(db.database, space, &message.channel))?;
     ensure(db.has_time(), Limit::Time)?;
@@ -78,12 +85,15 @@ fn publish(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, space: u8) -> Done {
 /// As in Redis Cluster, a client learns how many subscribers its own server has.
 #[expect(clippy::unnecessary_wraps, reason = "the table gives the function its type")]
 fn count_receivers(arguments: Arguments<'_>, shared: &Shared, engine: &Engine, space: u8) -> Built {
-    let (database, hub) = (shared.selected().unwrap_or(0), engine.hub.borrow());
+    let (database, hub) = (shared.database(), engine.hub.borrow());
     let count = engine.timed(|| hub.audience().count_receivers(database, space, &arguments[1]));
     Ok(Answer::Published(count))
 }
 
 fn query(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
+    if let Err(error) = client.check_channels() {
+        return client.writer.error(&error);
+    }
     let words = arguments.from(1).map(Bytes::from).collect();
-    client.ask_all_servers(arguments, Question::Subscribers(words));
+    client.ask_all_servers(arguments, Question::Subscribers(words, client.databases()));
 }

@@ -73,7 +73,7 @@ pub const COMMANDS: &[Entry] = &[
     .with(&[
         subcommand("load", 3),
         subcommand("exists", -3),
-        subcommand("flush", -2).needs(Right::Write),
+        subcommand("flush", -2).needs(Right::Write).not_in_multi(),
         local_subcommand("kill", 2, |client, arguments, _| client.kill_script(arguments))
             .needs(Right::Write),
     ])

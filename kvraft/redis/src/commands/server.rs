@@ -131,7 +131,8 @@ pub const SERVER_COMMANDS: &[Entry] = &[
             local_subcommand("reset", 2, |client, _, _| {
                 client.shared.slow_log.borrow_mut().clear();
                 client.writer.status("OK");
-            }),
+            })
+            .not_in_multi(),
         ],
     )
     .needs(Right::Admin),
@@ -150,9 +151,8 @@ pub const SERVER_COMMANDS: &[Entry] = &[
                 client.find_master(Question::Masters, arguments, node);
             }),
             local_subcommand("sentinels", 3, Connection::sentinels),
-            // Libraries refuse a replica whose `ROLE` is master, and Predis then fails its reads.
-            local_subcommand("replicas", 3, |client, _, _| client.writer.array(0)),
-            local_subcommand("slaves", 3, |client, _, _| client.writer.array(0)),
+            local_subcommand("replicas", 3, Connection::replicas),
+            local_subcommand("slaves", 3, Connection::replicas),
             local_subcommand("ckquorum", 3, Connection::check_quorum),
             local_subcommand("myid", 2, Connection::sentinel_id),
         ],
@@ -186,7 +186,8 @@ pub const SERVER_COMMANDS: &[Entry] = &[
         "Saves the state of this server, for a backup: BGSAVE [SCHEDULE]",
         |client, arguments, node| inspector::save(arguments, node, &mut client.writer),
     )
-    .needs(Right::Admin),
+    .needs(Right::Admin)
+    .in_multi(InMulti::Aborts),
     local(
         "snapshotpart",
         -3,
@@ -200,14 +201,16 @@ pub const SERVER_COMMANDS: &[Entry] = &[
         "Notes the time of a good backup, for the metric backup_age_seconds",
         |client, _, node| inspector::backup_done(node, &mut client.writer),
     )
-    .needs(Right::Admin),
+    .needs(Right::Admin)
+    .in_multi(InMulti::Aborts),
     local(
         "members",
         -1,
         "Returns the servers of the cluster. With arguments, it is for kvraft add, remove and lead",
         |client, arguments, node| inspector::members(arguments, node, &mut client.writer),
     )
-    .needs(Right::Admin),
+    .needs(Right::Admin)
+    .in_multi(InMulti::Aborts),
     local(
         "grouplink",
         1,

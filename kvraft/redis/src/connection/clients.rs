@@ -127,7 +127,7 @@ impl Connection {
     fn select_all_clients(&self) -> Selection {
         Selection {
             asker: self.client().id,
-            databases: self.user.as_ref().map(|user| user.databases).unwrap_or_default(),
+            databases: self.databases(),
             asked_at: self.shared.time_of_day(),
             ..Selection::default()
         }

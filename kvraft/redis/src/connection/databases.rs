@@ -17,7 +17,7 @@ use crate::errors::{NO_SUCH_DATABASE, NOT_AN_INTEGER};
 use crate::internal_names::HAS_DATABASES;
 use crate::meaning::is_unanswered;
 use crate::sweep::ask_for_databases;
-use crate::users::Right;
+use crate::users::{DatabaseSet, Right};
 use kvraft_host::NodeInfo;
 use kvraft_resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_rsm::NoAnswer;
@@ -54,6 +54,11 @@ impl Connection {
             known.get() || (!self.shared.has_groups() && began_after_0_4(node.host().cluster().id)),
         );
         known.get()
+    }
+
+    /// Returns the databases that this client's user may read.
+    pub(crate) fn databases(&self) -> DatabaseSet {
+        self.user.as_ref().map(|user| user.databases).unwrap_or_default()
     }
 
     pub(crate) fn select(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
@@ -122,7 +127,8 @@ impl Connection {
         if database == 0 || self.right >= Right::Read {
             self.writer.status("OK");
         } else {
-            self.writer.error(&self.explain_missing_database());
+            let error = self.explain_missing_database();
+            self.writer.error(&format!("{error}. It is selected, so commands for keys will fail"));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! How a connection uses its [`Mailbox`](crate::mailbox::Mailbox).
 
 use super::Connection;
+use crate::errors::no_channels;
 use crate::mailbox::{Blocker, ByKind, SharedMailbox, SubscriptionCommand, TopicKind};
 use crate::sentinel::{FAILOVER_TOPICS, is_for_sentinel};
 use kvraft_host::NodeInfo;
@@ -29,6 +30,12 @@ impl Connection {
         }
         let subscribes = SubscriptionCommand::find(&arguments[0]).is_some_and(|it| it.subscribes);
         let needs_feed = subscribes && !is_for_sentinel(arguments);
+        if needs_feed && let Err(error) = self.check_channels() {
+            if self.awaited_mail() > 0 {
+                return self.defer();
+            }
+            return self.writer.error(&error);
+        }
         let wanted = if needs_feed { self.feed() } else { None };
         let in_use = self.mailbox.as_ref().map(|it| it.borrow());
         let present = in_use.filter(|it| it.pending > 0 || it.is_subscribed()).map(|it| it.feed);
@@ -38,6 +45,9 @@ impl Connection {
                 return self.defer();
             }
             return self.writer.error(OTHER_FEED);
+        }
+        if needs_feed {
+            self.shared.pubsub_databases.borrow_mut().insert(self.database);
         }
         let mailbox = self.await_mail(arguments);
         mailbox.borrow_mut().feed = present.unwrap_or(wanted);
@@ -51,6 +61,17 @@ impl Connection {
         self.engine().hub.borrow_mut().change_subscriptions(mailbox, Copied::new(arguments));
     }
 
+    /// Checks that a subscriber in the selected database would get every message.
+    pub(crate) fn check_channels(&self) -> Result<(), String> {
+        if let Some(error) = self.shared.refusal.get() {
+            return Err(error.into());
+        }
+        match self.shared.channel_database.get() {
+            Some(only) if only != self.database => Err(no_channels(only)),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the database whose channels this client uses. `None` if all share their channels.
     pub(crate) fn feed(&self) -> Option<u8> {
         self.shared.has_groups().then_some(self.database)
@@ -58,11 +79,11 @@ impl Connection {
 
     /// Notes that the answer to a command will come by mail. Returns the mailbox, for the hub.
     pub(crate) fn await_mail(&mut self, command: Arguments<'_>) -> SharedMailbox {
-        let number = self.client().number;
+        let (number, databases) = (self.client().number, self.databases());
         let shared = self.mailbox.get_or_insert_default();
         let mut mailbox = shared.borrow_mut();
         mailbox.number = number;
-        mailbox.databases = self.user.as_ref().map(|user| user.databases).unwrap_or_default();
+        mailbox.databases = databases;
         mailbox.writer.is_resp3 = self.writer.is_resp3;
         mailbox.pending += command.size();
         mailbox.asked_at = Some(self.shared.now());

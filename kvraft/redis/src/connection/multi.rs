@@ -1,7 +1,10 @@
 //! Where a client is between `MULTI` and the end of `EXEC`.
 
+use super::Connection;
 use crate::batch::transaction::Transaction;
+use crate::users::User;
 use std::mem;
+use std::sync::Arc;
 
 /// The state of a client's transaction.
 pub(crate) enum Multi {
@@ -56,5 +59,47 @@ impl Multi {
             Self::Open(queue) => Some(queue),
             Self::Outside | Self::Executing => None,
         }
+    }
+}
+
+/// What the commands of a transaction that need no store can change. They run before the store has
+/// decided on the transaction, so their changes are undone if it aborts.
+pub(crate) struct Settings {
+    user: Option<Arc<User>>,
+    name: Vec<u8>,
+    library: [Vec<u8>; 2],
+    marks_script_errors: bool,
+}
+
+impl Connection {
+    pub(crate) fn save_settings(&mut self) {
+        let client = self.client();
+        let settings = Settings {
+            user: self.user.clone(),
+            name: client.name.clone(),
+            library: client.library.clone(),
+            marks_script_errors: self.batch.marks_script_errors,
+        };
+        drop(client);
+        self.before_exec = Some(Box::new(settings));
+    }
+
+    /// Restores the settings, unless the output from `start` on begins with the replies of the
+    /// transaction. That is the first item of its batch.
+    #[cold]
+    pub(super) fn restore_settings_if_aborted(&mut self, start: usize) {
+        let reply = &self.writer.output[start..];
+        let has_run = reply.starts_with(b"*") && !reply.starts_with(b"*-1");
+        let Some(settings) = self.before_exec.take_if(|_| !reply.is_empty()) else { return };
+        if has_run {
+            return;
+        }
+        let Settings { user, name, library, marks_script_errors } = *settings;
+        self.client().name = name;
+        self.client().library = library;
+        self.batch.marks_script_errors = marks_script_errors;
+        self.set_user(user);
+        // That user may have lost a right meanwhile.
+        self.follow_orders();
     }
 }

@@ -12,6 +12,8 @@ use kvraft_resp::{Arguments, ErrorReply, WriterExt, is_web_request};
 const MAX_SUBSCRIPTIONS: usize = 32;
 const MAX_CHANNEL: usize = 64;
 
+const NO_SUCH_MASTER: &str = "ERR No such master with that name";
+
 /// The subcommands of `CLIENT` that are about the connection itself.
 const ABOUT_ITSELF: [&[u8]; 4] = [b"id", b"getname", b"setname", b"setinfo"];
 
@@ -26,20 +28,13 @@ impl Connection {
     ) {
         let shared = self.shared.clone();
         let mut sentinel = shared.sentinel.borrow_mut();
-        sentinel.is_used = true;
-        if let Some(name) = arguments.get(2) {
-            if !sentinel.learn(name, self.user.is_some()) {
-                // Redis answers like this for a name that it doesn't know.
-                return match question {
-                    Question::Address => self.writer.null_array(),
-                    _ => self.writer.error("ERR No such master with that name"),
-                };
-            }
-            // At the other port, strangers could fill the list.
-            if !self.is_at_sentinel_port {
-                sentinel.names.insert(String::from_utf8_lossy(name).into());
-            }
+        if arguments.get(2).is_some_and(|name| !sentinel.check_name(name)) {
+            return match question {
+                Question::Address => self.writer.null_array(),
+                _ => self.writer.error(NO_SUCH_MASTER),
+            };
         }
+        sentinel.is_used = true;
         let gets_mail = self.engine.as_ref().is_some_and(|it| it.long_run.get().is_none());
         let can_wait = gets_mail && !self.multi.is_executing();
         if sentinel.master.is_none() && can_wait {
@@ -51,15 +46,37 @@ impl Connection {
         }
     }
 
+    /// Returns whether a subcommand names the master. If not, writes an error.
+    fn check_master_name(&mut self, arguments: Arguments<'_>) -> bool {
+        let is_known = self.shared.sentinel.borrow_mut().check_name(&arguments[2]);
+        if !is_known {
+            self.writer.error(NO_SUCH_MASTER);
+        }
+        is_known
+    }
+
     /// `SENTINEL SENTINELS name`
-    pub(crate) fn sentinels(&mut self, _: Arguments<'_>, node: &dyn NodeInfo) {
-        let sentinel = self.shared.sentinel.borrow();
-        sentinel.list_others(self.is_at_sentinel_port, &node.host().cluster(), &mut self.writer);
+    pub(crate) fn sentinels(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
+        if self.check_master_name(arguments) {
+            let sentinel = self.shared.sentinel.borrow();
+            let cluster = node.host().cluster();
+            sentinel.list_others(self.is_at_sentinel_port, &cluster, &mut self.writer);
+        }
+    }
+
+    /// `SENTINEL REPLICAS name`. Libraries refuse a replica whose `ROLE` is master, and Predis then
+    /// fails its reads. So the list is empty.
+    pub(crate) fn replicas(&mut self, arguments: Arguments<'_>, _: &dyn NodeInfo) {
+        if self.check_master_name(arguments) {
+            self.writer.array(0);
+        }
     }
 
     /// `SENTINEL CKQUORUM name`
-    pub(crate) fn check_quorum(&mut self, _: Arguments<'_>, node: &dyn NodeInfo) {
-        self.shared.sentinel.borrow().check_quorum(&node.host().cluster(), &mut self.writer);
+    pub(crate) fn check_quorum(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
+        if self.check_master_name(arguments) {
+            self.shared.sentinel.borrow().check_quorum(&node.host().cluster(), &mut self.writer);
+        }
     }
 
     /// `SENTINEL MYID`

@@ -146,6 +146,11 @@ impl<'a> Db<'a> {
         self.store.membership().is_some()
     }
 
+    /// Returns the only database that has pub/sub, if the others have none.
+    pub fn channel_database(&self) -> Option<u8> {
+        self.store.membership()?.plan().channel_database()
+    }
+
     /// Returns the size that all databases have after the effects.
     #[inline]
     pub fn size(&self) -> usize {

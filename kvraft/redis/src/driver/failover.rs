@@ -49,9 +49,6 @@ pub struct Failover {
     /// The session of the report under way, and the leader for which it is.
     report: Option<(usize, NodeId)>,
     next_report: Option<Instant>,
-    /// Whether the learned names follow the next report. Only every second one has them, because
-    /// version 0.6.0 ignores such a report.
-    sends_names: bool,
     /// The latest master that this server has named, and the leader at that time.
     named: Option<(Member, Option<NodeId>)>,
     /// Why this server can't serve the keys of other groups.
@@ -112,11 +109,7 @@ impl Failover {
             let choice = sentinel.reports.choose(report, now);
             self.choice = Some(sentinel.follow(&choice));
         } else if let Some(leader) = leader {
-            let mut report = labgob::encode(&report);
-            if self.sends_names {
-                labgob::encode_into(&sentinel.learned, &mut report);
-            }
-            self.maybe_report(server, cx, leader, report);
+            self.maybe_report(server, cx, leader, labgob::encode(&report));
         }
 
         let cluster = ClusterView::new(server, cx.me, founders);
@@ -150,7 +143,6 @@ impl Failover {
         let call = Call { words, mode: Mode::Read, is_resp3: false, has_script: false };
         server.start(cx, session, Command::Call(call));
         self.report = Some((session, leader));
-        self.sends_names = !self.sends_names;
         self.next_report = Some(cx.now + INTERVAL);
     }
 
@@ -176,10 +168,8 @@ impl Failover {
         if let Ok(Outcome::Done(response) | Outcome::Refused(response)) = &finished.1
             && Some(asked) == self.leader
         {
-            if let Some((choice, names)) = parse_choice(response) {
-                let mut sentinel = shared.sentinel.borrow_mut();
-                sentinel.learn_all(names);
-                self.choice = Some(sentinel.follow(&choice));
+            if let Some(choice) = parse_choice(response) {
+                self.choice = Some(shared.sentinel.borrow_mut().follow(&choice));
             } else if self.choice.replace(asked.index() + 1).is_none() {
                 // Version 0.5.0 chooses nothing, but must learn that Sentinel is in use.
                 hub.tell_leader(NAMED_MASTER);
@@ -223,7 +213,7 @@ impl Failover {
             return;
         }
         let [old, new] = [&old, master].map(|it| ip_and_port(&it.address).join(" "));
-        for name in sentinel.names.union(&sentinel.learned) {
+        for name in &sentinel.names {
             hub.announce(MASTER_DOWN, &format!("master {name} {old}"));
             hub.announce(SWITCH_MASTER, &format!("{name} {old} {new}"));
         }
@@ -252,9 +242,9 @@ impl Failover {
     }
 }
 
-/// Reads the reply to a report, which is a bulk string. Also returns the names that follow.
-fn parse_choice(response: &Response) -> Option<(Choice, &[u8])> {
+/// Reads the reply to a report, which is a bulk string.
+fn parse_choice(response: &Response) -> Option<Choice> {
     let Response::Value(Some(reply)) = response else { return None };
     let bulk = reply.strip_prefix(b"$")?.strip_suffix(b"\r\n")?;
-    labgob::decode_prefix(bulk.splitn(2, |byte| *byte == b'\n').nth(1)?).ok()
+    labgob::decode(bulk.splitn(2, |byte| *byte == b'\n').nth(1)?).ok()
 }

@@ -6,7 +6,7 @@ use crate::table;
 use kvraft_host::Server;
 use kvraft_host::metrics::Kind::{Counter, Gauge, Text};
 use kvraft_host::metrics::{Metric, Section, metric, redis};
-use kvraft_store::{Store, Values};
+use kvraft_store::{DATABASES, Store, Values};
 
 impl Driver {
     /// Returns its lines of a section of `INFO`.
@@ -118,6 +118,11 @@ impl Driver {
             let seconds = if waiting > 0 { 0 } else { ago.as_secs() };
             figures.push(metric("single_group_seconds_ago", Gauge, seconds, "Time since the last such command; 0 while a client waits or is subscribed."));
             figures.push(metric("single_group_last_command", Text, name, "Its name."));
+        }
+        let used = *self.shared.pubsub_databases.borrow();
+        let used: Vec<_> = (0..DATABASES).filter(|it| used.contains(*it)).map(|it| it.to_string()).collect();
+        if !used.is_empty() {
+            figures.push(metric("pubsub_databases", Text, used.join(","), "Where clients have published or subscribed."));
         }
         if let Some(ago) = crossing_ago {
             figures.push(metric("cross_database_seconds_ago", Gauge, ago.as_secs(), "Time since the last such message."));

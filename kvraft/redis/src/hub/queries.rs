@@ -19,6 +19,7 @@ use super::operations::{OperationKind, Operations, call};
 use super::subscribers::Subscribers;
 use crate::mailbox::{Blocker, Notifier, SharedMailbox};
 use crate::shared::Shared;
+use kvraft_resp::Writer;
 use kvraft_store::internal::calls::{Message, Mode};
 use labgob::Bytes;
 use labrpc::Instant;
@@ -71,6 +72,11 @@ impl Query {
     fn is_over(&self, now: Instant, servers: usize) -> bool {
         let has_timed_out = self.deadline.is_some_and(|deadline| deadline <= now);
         self.counts.is_none() || self.answers >= servers || has_timed_out
+    }
+
+    fn finish(&self, servers: usize, shared: &Shared, writer: &mut Writer) {
+        let silent = servers.saturating_sub(self.answers);
+        self.question.finish(self.counts.as_ref(), silent, shared, writer);
     }
 }
 
@@ -156,7 +162,7 @@ impl Queries {
         self.by_id.retain(|id, query| {
             if query.is_over(now, servers) {
                 notifier.answer(&query.client, |writer| {
-                    query.question.finish(query.counts.as_ref(), shared, writer);
+                    query.finish(servers, shared, writer);
                 });
                 return false;
             }
@@ -172,6 +178,11 @@ impl Queries {
     pub fn next_deadline(&self) -> Option<Instant> {
         self.by_id.values().filter_map(|it| it.deadline).min()
     }
+}
+
+/// Returns whether a message orders the servers to disconnect clients.
+pub fn is_kill(message: &Message) -> bool {
+    Question::decode(message.space, &message.payload).is_some_and(|it| it.kills())
 }
 
 fn publish(operations: &mut Operations, feed: Option<u8>, space: u8, id: &Bytes, payload: Vec<u8>) {

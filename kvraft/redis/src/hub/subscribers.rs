@@ -7,6 +7,7 @@ use crate::glob::matches;
 use crate::mailbox::{ByKind, Mailbox, Notifier, SharedMailbox, SubscriptionCommand, TopicKind};
 use crate::sentinel::FAILOVER_TOPICS;
 use crate::shared::Shared;
+use crate::users::DatabaseSet;
 use kvraft_resp::{Arguments, Writer};
 use kvraft_store::internal::calls::Message;
 use labgob::Bytes;
@@ -59,14 +60,18 @@ impl Subscribers {
         self.subscriptions == 0
     }
 
-    /// Returns the names of a kind that have subscribers, each with their number.
-    pub fn topics(&self, kind: TopicKind) -> impl ExactSizeIterator<Item = (&Bytes, usize)> {
-        self.topics[kind].iter().map(|(name, clients)| (name, clients.len()))
+    /// Returns the names of a kind that have subscribers.
+    pub fn topics(&self, kind: TopicKind) -> impl ExactSizeIterator<Item = &Bytes> {
+        self.topics[kind].keys()
     }
 
-    /// Returns how many clients have subscribed to exactly this name.
-    pub fn count_subscribers(&self, kind: TopicKind, name: &[u8]) -> usize {
-        self.topics[kind].get(name).map_or(0, Clients::len)
+    /// Returns how many clients of these databases have subscribed to exactly this name.
+    pub fn count_subscribers(&self, kind: TopicKind, name: &[u8], among: DatabaseSet) -> usize {
+        let Some(clients) = self.topics[kind].get(name) else { return 0 };
+        if among == DatabaseSet::ALL {
+            return clients.len();
+        }
+        clients.values().filter(|it| among.contains(it.borrow().selected)).count()
     }
 
     /// Returns how many subscriptions were made in a database, other than those to a Sentinel.
@@ -80,10 +85,12 @@ impl Subscribers {
         clients.filter(|it| it.selected == database && !is_of_sentinel(it)).count()
     }
 
-    /// Returns how often a message would be delivered.
-    pub fn count_receivers(&self, space: u8, channel: &[u8]) -> usize {
+    /// Returns how often a message that is published in a database would be delivered.
+    pub fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize {
         let mut count = 0;
-        self.for_each_match(space, channel, |clients, _| count += clients.len());
+        self.for_each_match(space, channel, |clients, _| {
+            count += clients.values().filter(|it| it.borrow().databases.contains(database)).count();
+        });
         count
     }
 

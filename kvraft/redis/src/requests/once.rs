@@ -4,6 +4,7 @@ use crate::batch::Once;
 use crate::connection::Connection;
 use crate::draft::words::parse;
 use crate::entry::Route;
+use crate::sessions::{Name, Write, name_for};
 use kvraft_host::{NodeInfo, Protocol};
 use kvraft_resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_rsm::{Seq, SessionId};
@@ -20,7 +21,8 @@ impl Connection {
             return self.refuse(); // Libraries repeat the whole pipeline.
         };
         let session = SessionId { client: self.shared.new_client(), since };
-        self.writer.bulk(session.to_string().as_bytes());
+        let user = self.user.as_ref().expect("the command needs a login");
+        self.writer.bulk(name_for(user, session).as_bytes());
     }
 
     pub(crate) fn run_once(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
@@ -49,11 +51,9 @@ impl Connection {
         if self.multi.is_open() {
             return Err("ERR ONCE is not possible in a transaction".into());
         }
-        let session = parse(&arguments[0])
-            .ok_or("ERR unknown session: the command SESSION returns a new one")?;
-        let session = self.user.as_ref().ok_or(ErrorReply::NoLogin.text())?.own_session(session);
+        let name = Name::parse(&arguments[0])?;
         let number = parse_integer(&arguments[1]).and_then(|number| number.try_into().ok());
-        let number = number.ok_or("ERR invalid command number: expected 0, 1, 2, ...")?;
+        let number = Seq::new(number.ok_or("ERR invalid command number: expected 0, 1, 2, ...")?);
         let arguments = arguments.skip(2);
         let entry = self.find(arguments)?;
         let command = self.route(entry, arguments, node)?;
@@ -63,17 +63,37 @@ impl Connection {
         if (entry.has_many_writes)(&self.shared) {
             return Err(ErrorReply::OnceAcrossGroups.with(&[entry.name]));
         }
-        if pin.is_some() && entry.waits.is_some_and(|it| it(&command.call().words).is_some()) {
+        let blocks = entry.waits.is_some_and(|it| it(&command.call().words).is_some());
+        if pin.is_some() && blocks {
             return Err("ERR ONCEAT takes no command that blocks: use ONCE".into());
         }
-        let id = (session, Seq::new(number));
+        let session = self.find_session(name, number, node)?;
+        let write = Write::new(number, self.database, arguments, blocks);
+        self.shared.sessions.borrow().check(session, write)?;
+        let id = (session, number);
         if !self.maybe_block(&command, Some(id)) {
             let has_two_forms = matches!(entry.route, Route::ByLevel(_));
             self.batch.once = Some(Once { id, pin, has_two_forms });
             self.add_to_batch(&command, command.requirements());
         }
+        // A command with invalid arguments leaves its number unused.
+        if blocks || self.batch.has_commands() {
+            self.shared.sessions.borrow_mut().on_sent(session, write);
+        }
         self.note_accepted(&command);
         Ok(())
+    }
+
+    /// Returns the store's session for a write of this client's user.
+    fn find_session(
+        &self,
+        name: Name,
+        number: Seq,
+        node: &dyn NodeInfo,
+    ) -> Result<SessionId, &'static str> {
+        let user = self.user.as_ref().ok_or(ErrorReply::NoLogin.text())?;
+        let latest = |client| node.host().latest_number(client);
+        self.shared.sessions.borrow_mut().resolve((name, number), user, &self.shared.users, latest)
     }
 }
 

@@ -89,7 +89,8 @@ impl Routed<'_> {
     }
 
     pub fn in_multi(&self) -> InMulti {
-        if self.choice.path == Path::Store && !self.entry.plain_form().works_in_multi {
+        let lacks_form = self.choice.path == Path::Store && !self.entry.plain_form().works_in_multi;
+        if lacks_form || self.subcommand.is_some_and(|it| !it.works_in_multi) {
             InMulti::Aborts
         } else {
             self.entry.in_multi

@@ -72,6 +72,9 @@ impl Connection {
         if let Err(error) = self.shared.check_together(&versions, &transaction.commands) {
             return self.writer.error(error);
         }
+        if transaction.has_local {
+            self.save_settings();
+        }
         self.run_queued(&mut transaction.answers, node);
         self.batch.add_transaction(transaction, versions, &self.shared);
     }

@@ -77,6 +77,10 @@ impl<T: Clone + Serialize> Memory<T> {
         self.latest.newer.len()
     }
 
+    pub fn latest_number(&self, client: ClientId) -> Option<Seq> {
+        self.latest.get(client).copied()
+    }
+
     /// Computes the size after decoding.
     pub fn measure(&mut self) {
         let results = self.results.newer.iter().filter(|(client, (seq, _))| {

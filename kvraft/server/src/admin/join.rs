@@ -13,30 +13,44 @@ const TURNS_ON_DATABASES: &str = "turns on the databases 1 to 63, which this sto
     refuses so far. Clients that ignore that refusal have their keys in database 0, and would no \
     longer find them. See docs/operate/UPGRADE.md, and send DATABASES ENABLE first";
 
-/// The choices of a [join](super::StoreAdmin::join). The default is that of `kvraft join`.
+/// The choices of a [join](super::StoreAdmin::join). A store's first join needs
+/// [`whole`](Self::whole) or [`split`](Self::split).
 #[must_use]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct JoinOptions {
-    whole: bool,
-    split: bool,
+    database_0: Option<Database0>,
+    has_independent_databases: bool,
     force: bool,
+}
+
+/// What a first join does with database 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Database0 {
+    Whole,
+    Split,
 }
 
 impl JoinOptions {
     /// At the first join, keeps database 0 in one group for good, with collections, Lua and
     /// pub/sub. A later join fails if the store is split.
     pub fn whole(self) -> Self {
-        Self { whole: true, split: false, ..self }
+        Self { database_0: Some(Database0::Whole), ..self }
     }
 
-    /// At the first join, splits database 0 over all groups for good, even if it has had more than
-    /// strings. A later join fails if the store is whole.
+    /// At the first join, splits database 0 over all groups for good, with only strings. A later
+    /// join fails if the store is whole.
     pub fn split(self) -> Self {
-        Self { whole: false, split: true, ..self }
+        Self { database_0: Some(Database0::Split), ..self }
     }
 
-    /// Joins even if that changes what clients have lately relied on. Without
-    /// [`whole`](Self::whole), a first join then splits database 0.
+    /// Gives each database its own pub/sub channels, and lets `FLUSHALL` clear one database after
+    /// the other. Otherwise only the first whole database has pub/sub. Any join can choose this,
+    /// also that of a group which is in the store already, and none can undo it.
+    pub fn independent_databases(self) -> Self {
+        Self { has_independent_databases: true, ..self }
+    }
+
+    /// Joins even if that changes what clients have lately relied on.
     pub fn force(self) -> Self {
         Self { force: true, ..self }
     }
@@ -54,19 +68,24 @@ pub(super) fn join(
     let joining = survey(admin, new)?;
     let servers = [&store.servers[..], &joining.servers].concat();
     check_settled(&servers, operator)?;
-    admin.layout = choose_layout(store, &servers, operator, options.whole)?;
-    if options.split && admin.layout == Layout::Whole {
-        let message = format!(
-            "{}: this store keeps database 0 whole, and only the first join decides that",
-            operator.words("`split`", "--split")
-        );
-        return Err(Error::new(ErrorKind::Invalid, message));
+    let losses = Losses::find(store, &joining, operator)?;
+    if store.membership.is_none() && options.database_0.is_none() {
+        return Err(needs_layout(&losses));
     }
-    check_losses(options, store, &joining, admin.layout, operator)?;
+    choose_layout(admin, store, &servers, options)?;
+    check_losses(options, store, losses, admin.layout, operator)?;
     if store.membership.is_none() {
-        operator.warn(&describe(admin.layout));
+        operator.warn(&describe(admin.layout, options.has_independent_databases));
     }
     finish(admin.try_join(&store.servers, new))
+}
+
+fn needs_layout(losses: &Losses) -> Error {
+    let mut message = "the first join decides for good whether database 0 is split".to_string();
+    if !losses.by_split.is_empty() {
+        message = format!("{message}, and {}", losses.by_split.join(". Also, "));
+    }
+    Error::new(ErrorKind::NeedsLayout, format!("{message}. Nothing has changed"))
 }
 
 /// Refuses a cluster whose addresses are about to change. The plan would keep the old ones.
@@ -83,21 +102,29 @@ fn check_settled(servers: &[String], operator: &Operator) -> Result<(), String> 
     }
 }
 
-/// Returns the layout that a store has, or that it gets by its first join. `servers` are its own
-/// and those that join.
+/// Gives an admin the layout that a store has, or that it gets by its first join. That splits
+/// database 0 only on request. `servers` are those of the store and those that join.
 pub fn choose_layout(
+    admin: &mut Admin,
     store: &Survey,
     servers: &[String],
-    operator: &Operator,
-    wants_whole: bool,
-) -> Result<Layout, Error> {
+    options: JoinOptions,
+) -> Result<(), Error> {
+    let operator = &admin.transport.operator;
     let known = store.membership.as_ref().map(|it| it.plan().layout());
-    if wants_whole && known.is_some_and(|it| it != Layout::Whole) {
-        let message = format!(
+    let conflict = match (options.database_0, known) {
+        (Some(Database0::Split), Some(Layout::Whole)) => Some(format!(
+            "{}: this store keeps database 0 whole, and only the first join decides that",
+            operator.words("`split`", "--split")
+        )),
+        (Some(Database0::Whole), Some(layout)) if layout != Layout::Whole => Some(format!(
             "{}: this store has split database 0 for good. Its other databases are whole: use one \
              of them",
             operator.words("`whole`", "--whole")
-        );
+        )),
+        _ => None,
+    };
+    if let Some(message) = conflict {
         return Err(Error::new(ErrorKind::Invalid, message));
     }
     let states = operator.states(servers);
@@ -105,18 +132,22 @@ pub fn choose_layout(
     let outdated = states.iter().find(|it| it.1.as_ref().is_ok_and(is_outdated));
     let layout = match known {
         Some(layout) => layout,
-        None if wants_whole => Layout::Whole,
+        None if options.database_0 != Some(Database0::Split) => Layout::Whole,
         None if outdated.is_none() && has_databases(store, operator)? => Layout::Split,
         None => Layout::Strings,
     };
-    match outdated {
-        Some((server, _)) if layout != Layout::Strings => Err(format!(
+    if let Some((server, _)) = outdated.filter(|_| layout != Layout::Strings) {
+        return Err(format!(
             "{server} has a version before 0.5.0, which can't keep whole databases in a group. \
              Upgrade it first"
         )
-        .into()),
-        _ => Ok(layout),
+        .into());
     }
+    admin.layout = layout;
+    if known.is_none() || options.has_independent_databases {
+        admin.has_independent_databases = Some(options.has_independent_databases);
+    }
+    Ok(())
 }
 
 /// Returns whether the clients of a cluster can select databases above 0. The layout depends on
@@ -133,46 +164,55 @@ fn has_databases(cluster: &Survey, operator: &Operator) -> Result<bool, Error> {
 }
 
 /// Returns what a first join gives up.
-fn describe(layout: Layout) -> String {
-    const CHANNELS: &str = "Channels belong to their database from then on, and subscribers are \
-        disconnected once";
+fn describe(layout: Layout, has_independent_databases: bool) -> String {
     const SPLIT: &str = "this join splits database 0 for good. It gives up collections, Lua and \
         pub/sub there, and commands that need keys of several slots at one moment";
+    let channels = if has_independent_databases {
+        "Channels belong to their database".to_string()
+    } else {
+        format!("Only database {} has pub/sub", layout.first_whole_database())
+    };
+    let channels = format!("{channels} from then on, and subscribers are disconnected once");
     match layout {
-        Layout::Whole => format!("this join keeps all databases whole, for good. {CHANNELS}"),
-        Layout::Split => format!("{SPLIT}. The other databases keep everything. {CHANNELS}"),
+        Layout::Whole => format!("this join keeps all databases whole, for good. {channels}"),
+        Layout::Split => format!("{SPLIT}. The other databases stay whole. {channels}"),
         _ => SPLIT.into(),
     }
 }
 
 /// Refuses a join that takes from clients what they use, unless the user has accepted that.
 fn check_losses(
-    JoinOptions { split, force, .. }: JoinOptions,
+    options: JoinOptions,
     store: &Survey,
-    joining: &Survey,
+    Losses { mut by_split, mut others, mut pubsub_databases }: Losses,
     layout: Layout,
     operator: &Operator,
 ) -> Result<(), Error> {
-    let Losses { mut by_split, mut others } = Losses::find(store, joining, operator)?;
     if layout == Layout::Whole {
         by_split.clear();
         if store.membership.is_none() && !has_databases(store, operator)? {
             others.push(format!("{} {TURNS_ON_DATABASES}", operator.words("`whole`", "--whole")));
         }
     }
-    if !force && !split && !by_split.is_empty() {
-        let (kind, advice) = if store.membership.is_none() {
-            (ErrorKind::NeedsLayout, "A split can't be undone")
-        } else {
-            (
-                ErrorKind::BreaksClients,
-                "This store has split database 0, so move these clients first",
-            )
-        };
-        let losses = by_split.join(". Also, ");
-        return Err(Error::new(kind, format!("{losses}. Nothing has changed. {advice}")));
+    let is_independent = options.has_independent_databases
+        || store.membership.as_ref().is_some_and(|it| it.plan().has_independent_databases);
+    pubsub_databases.retain(|it| *it > layout.first_whole_database());
+    if let Some(database) = pubsub_databases.first().filter(|_| !is_independent) {
+        others.push(format!(
+            "clients have used pub/sub in database {database}, but with groups, only database {} \
+             has it. {} gives each database its own channels",
+            layout.first_whole_database(),
+            operator.words("`independent_databases`", "--independent-databases")
+        ));
     }
-    if !force && !others.is_empty() {
+    if !options.force && options.database_0.is_none() && !by_split.is_empty() {
+        let message = format!(
+            "{}. Nothing has changed. This store has split database 0, so move these clients first",
+            by_split.join(". Also, ")
+        );
+        return Err(Error::new(ErrorKind::BreaksClients, message));
+    }
+    if !options.force && !others.is_empty() {
         let others = others.join(". Also, ");
         return Err(Error::new(ErrorKind::BreaksClients, format!("{others}. Nothing has changed")));
     }

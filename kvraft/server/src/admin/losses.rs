@@ -5,6 +5,7 @@ use super::operator::Operator;
 use kvraft_groups::Survey;
 use kvraft_groups::admin::{Error, ErrorKind};
 use kvraft_store::internal::calls;
+use std::collections::BTreeSet;
 
 /// Commands count if they are younger than this, in seconds. A job may run only once a day.
 const LATELY: u64 = 25 * 3600;
@@ -15,6 +16,8 @@ pub struct Losses {
     /// These end only if database 0 is split.
     pub by_split: Vec<String>,
     pub others: Vec<String>,
+    /// The databases in which clients have published or subscribed.
+    pub pubsub_databases: BTreeSet<u8>,
 }
 
 impl Losses {
@@ -27,6 +30,9 @@ impl Losses {
         let has_marked_directory = infos.iter().any(is_marked);
         infos.extend(Self::ask(joining, operator)?);
 
+        for list in infos.iter().filter_map(|it| it.get("pubsub_databases")) {
+            losses.pubsub_databases.extend(list.split(',').filter_map(|it| it.parse::<u8>().ok()));
+        }
         losses.by_split = losses_by_split(&infos);
         if has_marked_directory && losses.by_split.is_empty() {
             losses.by_split.push("the store may have had more than strings in database 0".into());
@@ -36,8 +42,8 @@ impl Losses {
         {
             losses.others.push(format!(
                 "messages have reached subscribers in another database than their publishers: \
-                 {count} so far, the last one {seconds_ago} s ago. With groups, channels belong to \
-                 their database, so let these clients select the same one"
+                 {count} so far, the last one {seconds_ago} s ago. With groups, no message leaves \
+                 its database, so let these clients select the same one"
             ));
         }
         Ok(losses)

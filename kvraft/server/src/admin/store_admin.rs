@@ -115,7 +115,7 @@ impl StoreAdmin {
     /// Adds a running cluster without keys as a group, and gives it its share of the slots. A
     /// cluster that has been on its own becomes group 1. A group that is still leaving stays.
     ///
-    /// **The first join decides for good whether database 0 is split:** see [`JoinOptions`].
+    /// The first join needs the choice whether to split database 0: see [`JoinOptions`].
     pub fn join(
         &self,
         servers: impl IntoIterator<Item: ToString>,

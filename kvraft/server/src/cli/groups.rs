@@ -47,17 +47,43 @@ pub struct Join {
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
     #[arg(value_parser = parse_addresses)]
     servers: Vec<String>,
-    /// At the first join, keep database 0 in one group, with collections, Lua and pub/sub
-    #[arg(long)]
-    whole: bool,
-    /// At the first join, split database 0 over all groups, even if it has had more than strings
-    #[arg(long, conflicts_with = "whole")]
-    split: bool,
-    /// Join even if that changes what clients have lately relied on. Without --whole, it splits
+    #[command(flatten)]
+    databases: Databases,
+    /// Join even if that changes what clients have lately relied on
     #[arg(long)]
     force: bool,
     #[command(flatten)]
     change: Change,
+}
+
+/// What becomes of the databases of a store that gets groups.
+#[derive(clap::Args, Clone, Copy, Default, PartialEq)]
+pub struct Databases {
+    /// Keep database 0 in one group for good, with collections, Lua and pub/sub
+    #[arg(long)]
+    whole: bool,
+    /// Split database 0 over all groups for good. It then has only strings
+    #[arg(long, conflicts_with = "whole")]
+    split: bool,
+    /// Give each database its own pub/sub channels, and let FLUSHALL clear one after the other
+    #[arg(long)]
+    independent_databases: bool,
+}
+
+impl Databases {
+    pub fn options(self) -> JoinOptions {
+        let mut options = JoinOptions::default();
+        if self.whole {
+            options = options.whole();
+        }
+        if self.split {
+            options = options.split();
+        }
+        if self.independent_databases {
+            options = options.independent_databases();
+        }
+        options
+    }
 }
 
 #[derive(clap::Args)]
@@ -171,14 +197,8 @@ fn report(
     }
 }
 
-pub fn join(&Join { ref servers, whole, split, force, ref change }: &Join) -> Result<(), String> {
-    let mut options = JoinOptions::default();
-    if whole {
-        options = options.whole();
-    }
-    if split {
-        options = options.split();
-    }
+pub fn join(&Join { ref servers, databases, force, ref change }: &Join) -> Result<(), String> {
+    let mut options = databases.options();
     if force {
         options = options.force();
     }

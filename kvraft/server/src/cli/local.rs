@@ -5,11 +5,11 @@ pub mod folders;
 
 use crate::admin::{self, Admin, finish};
 use crate::client::{Client, Info, number, role};
-use crate::groups::print_plan;
+use crate::groups::{Databases, print_plan};
 use crate::output::{print_line, warn};
 use folders::{DEFAULT_DATA, changed_list, is_free};
 use kvraft_server::access::Access;
-use kvraft_server::admin::{Error, choose_layout};
+use kvraft_server::admin::{Error, JoinOptions, choose_layout};
 use kvraft_server::serve::{Record, on_stop};
 use kvraft_store::group::{Membership, Plan};
 use runtime::internal::Identity;
@@ -29,12 +29,11 @@ const POLL: Duration = Duration::from_millis(50);
 /// The cluster that runs without a command.
 #[derive(clap::Args)]
 pub struct Local {
-    /// How many groups to start. Without --whole, they split database 0, which then has only strings
+    /// How many groups to start. Database 0 stays whole, unless you add --split
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     groups: u16,
-    /// With --groups, keep database 0 in one group, with collections, Lua and pub/sub
-    #[arg(long, requires = "groups")]
-    whole: bool,
+    #[command(flatten)]
+    databases: Databases,
     /// How many servers to start for each group
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     servers: u16,
@@ -67,8 +66,8 @@ struct Server {
 }
 
 pub fn run(arguments: &Local) -> Result<(), String> {
-    if arguments.whole && arguments.groups == 1 {
-        return Err("--whole needs --groups 2 or more. With one group, all is whole".into());
+    if arguments.databases != Databases::default() && arguments.groups == 1 {
+        return Err("--whole, --split and --independent-databases need --groups 2 or more".into());
     }
     let (send_stop, stop) = mpsc::channel();
     on_stop(move || send_stop.send(()).unwrap_or_default())
@@ -115,7 +114,7 @@ pub fn run(arguments: &Local) -> Result<(), String> {
             return stop_all(servers);
         }
     }
-    match join_all(&groups, password.as_deref(), arguments.whole) {
+    match join_all(&groups, password.as_deref(), arguments.databases.options()) {
         Ok(plan) => drop(plan.as_ref().map(print_plan)),
         Err(why) => return stop_all(servers).and(Err(why)),
     }
@@ -190,16 +189,13 @@ fn print_server(Server { number, address, process, id, .. }: &Server, role: &str
 fn join_all(
     groups: &[&[String]],
     password: Option<&str>,
-    wants_whole: bool,
+    options: JoinOptions,
 ) -> Result<Option<Plan>, String> {
     let mut admin = admin::connect(&Access::default())?;
-    let mut is_splitting = false;
     if groups.len() > 1 {
         let first = finish(admin.survey(groups[0], None))?;
-        let operator = admin::operator(&Access::default())?;
-        admin.layout = choose_layout(&first, &groups.concat(), &operator, wants_whole)
+        choose_layout(&mut admin, &first, &groups.concat(), options)
             .map_err(Error::for_command_line)?;
-        is_splitting = first.membership.is_none() && !wants_whole;
     }
     for group in &groups[1..] {
         let survey = finish(admin.survey(group, None))?;
@@ -212,12 +208,6 @@ fn join_all(
         }
     }
     admin::end_progress(&mut admin);
-    if is_splitting {
-        warn(
-            "kvraft: database 0 is split, so it has only strings. For collections, SELECT another \
-             database, or start with --whole and a new --data",
-        );
-    }
     // A single cluster serves its clients whether or not it answers this.
     let Ok(Some(overview)) = finish(admin.overview(groups[0])) else { return Ok(None) };
     for group in overview.plan.living().filter(|it| overview.membership(it.id).is_none()) {

@@ -73,7 +73,7 @@ enum Command {
     /// group 1. A group that is still leaving stays.
     ///
     /// Each database lives whole in one group. Only database 0 can be split over all groups, and
-    /// then has only strings. The first join decides that for good: it splits, unless told --whole.
+    /// then has only strings. The first join decides that for good, with --whole or --split.
     Join(groups::Join),
     /// Move the keys of a group to the others, and remove it from the store
     Leave(groups::Leave),

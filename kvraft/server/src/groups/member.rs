@@ -3,12 +3,13 @@
 
 mod broadcasts;
 mod incoming;
+mod invalid;
 
 use super::link::{MAX_FRAME, MAX_LONG_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{LinkEvent, Outgoing};
 use broadcasts::Broadcasts;
 use incoming::Incoming;
-use kvraft_groups::internal::{Condition, MemberExt, Visit};
+use kvraft_groups::internal::{Condition, Invalid, MemberExt, Visit};
 use kvraft_groups::{Answer, Ask, Member, membership};
 use kvraft_host::dispatch::Cx;
 use kvraft_host::health::{Health, SERVES};
@@ -26,6 +27,7 @@ use raft::{Consensus, Index};
 use runtime::Output;
 use runtime::internal::Reserve;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::rc::Rc;
 
 /// The log target, by which users filter.
@@ -40,9 +42,6 @@ const SPARE_INPUT: usize = 4 * MAX_FRAME;
 /// How many links are reserved beside one for each server of the store: for commands, and for
 /// groups that have left.
 const SPARE_LINKS: usize = 32;
-
-const TAKEN_FOR_GROUP: &str = "this cluster knows no groups, but the servers of a store take it for one of theirs. If it has \
-    lost its folders, stop it, and restore the store or give the group up with 'kvraft leave --lost'";
 
 /// Takes the commands of a server's clients to the groups that have their keys.
 pub struct Groups {
@@ -69,8 +68,10 @@ pub struct Groups {
     is_informed: bool,
     /// How many servers the store has, if it has groups.
     servers: usize,
-    /// Whether the log says that the cluster is [taken for a group](TAKEN_FOR_GROUP).
-    has_warned: bool,
+    /// Why this server serves no client.
+    invalid: Option<Invalid>,
+    /// The file by which a restarted server knows that it was taken for a group.
+    marker: Option<PathBuf>,
     now: Instant,
 }
 
@@ -95,7 +96,8 @@ impl Groups {
             has_lost_link: false,
             is_informed: false,
             servers: 0,
-            has_warned: false,
+            invalid: None,
+            marker: None,
             now: Instant::ZERO,
         }
     }
@@ -109,14 +111,8 @@ impl Groups {
             server.leader().is_some() && commit > Index::BEFORE_FIRST && replica.applied() >= commit
         };
         if let Some(group) = membership(server) {
-            self.shared.use_groups(group.plan().layout());
+            self.shared.use_groups(group.plan());
             self.servers = group.plan().living().map(|it| it.servers.len().max(1)).sum();
-        } else if !self.incoming.is_empty() {
-            let is_taken = self.member.condition(self.now).is_taken_for_group;
-            if is_taken && !self.has_warned {
-                log::error!(target: LOG, "{TAKEN_FOR_GROUP}");
-            }
-            self.has_warned = is_taken;
         }
         let is_unmarked = replica.has_state() && replica.disk_level() < group::LEVEL;
         self.is_informed =
@@ -209,6 +205,10 @@ impl Groups {
             }
         });
         self.member.advance(server, cx);
+        let invalid = self.member.invalid(server, cx.now);
+        if invalid != self.invalid {
+            self.set_invalid(invalid);
+        }
         self.forget_at = self.member.forget_delivered(server, cx);
         self.broadcasts.advance(cx.now, &mut self.outgoing);
         while let Some((address, request)) = self.member.next_request() {
@@ -253,12 +253,12 @@ impl Groups {
     }
 
     pub fn is_ready(&self, server: &Server) -> bool {
-        self.is_informed || server.server().disk_level() < group::LEVEL
+        self.invalid.is_none() && (self.is_informed || server.server().disk_level() < group::LEVEL)
     }
 
     pub fn is_atomic(&self, server: &Server, command: &Command) -> bool {
         if let Some(group) = membership(server) {
-            self.shared.use_groups(group.plan().layout());
+            self.shared.use_groups(group.plan());
         }
         command.is_for_all_keys() || self.shared.is_atomic(command)
     }
@@ -266,12 +266,11 @@ impl Groups {
     /// A group that is down for all servers fails no check. Otherwise, a load balancer would take
     /// the other groups away too.
     pub fn health(&self, server: &Server) -> Health {
-        let Condition { is_taken_for_group, is_cut_off, silent, .. } =
-            self.member.condition(self.now);
+        let Condition { is_cut_off, silent, .. } = self.member.condition(self.now);
         let serves_nothing = membership(server)
             .is_some_and(|it| it.plan().wishes.runs().all(|(_, id)| silent.contains(id)));
-        if is_taken_for_group {
-            Err(TAKEN_FOR_GROUP)
+        if let Some(why) = self.invalid {
+            Err(invalid::explain(why))
         } else if is_cut_off {
             Err("this server doesn't reach a group that other servers reach: see its log")
         } else if serves_nothing {
@@ -290,7 +289,7 @@ impl Groups {
         let mut figures = vec![
             metric("groups", Gauge, membership(server).map_or(1, |it| it.plan().living().count()), "Groups of the store."),
             metric("routes_version", Text, self.member.routes_version(), "Changes with the reply to ROUTES."),
-            metric("taken_for_group", Gauge, u8::from(condition.is_taken_for_group), "1 if this cluster knows no groups, but the servers of a store take it for one of theirs."),
+            metric("taken_for_group", Gauge, u8::from(self.invalid == Some(Invalid::TakenForGroup)), "1 if this cluster knows no groups, but the servers of a store take it for one of theirs."),
             metric("cross_slot_commands", Counter, count, "Commands in database 0 that need keys of several slots at one moment. It refuses them once it is split."),
         ];
         figures.extend(ago.map(|ago| metric("cross_slot_seconds_ago", Gauge, ago.as_secs(), "Time since the last such command.")));

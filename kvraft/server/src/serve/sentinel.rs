@@ -7,9 +7,9 @@ use runtime::internal::{add_side_port, safe_client_count};
 
 #[derive(clap::Args, Debug)]
 pub struct FailoverOptions {
-    /// The names that SENTINEL MASTERS lists. All of them mean the same keys.
+    /// The master names that clients with Sentinel settings ask for. Any other is unknown.
     ///
-    /// Name each master that a client with Sentinel settings asks for.
+    /// All of them mean the same keys, so give each application its own database.
     #[arg(
         long,
         value_name = "NAME,…",

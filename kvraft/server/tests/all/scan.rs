@@ -31,15 +31,15 @@ fn a_slow_client_finishes_its_scan() {
 }
 
 #[test]
-fn keys_are_matched_a_few_at_a_time() {
+fn keys_is_refused_if_a_server_without_types_needs_several_pages() {
     let mut server = Server::new(None);
     for key in 0..8 {
         server.ask(&format!("SET {key}{} x", "a".repeat(5_000)));
     }
     server.client.receive(format!("KEYS [27]{}*\r\n", "a".repeat(1_000)).as_bytes());
     let mut pages = 0;
-    assert!(server.run(|_| pages += 1).starts_with(b"*2\r\n"));
-    assert_eq!(pages, 8);
+    assert!(server.run(|_| pages += 1).starts_with(b"-ERR too many keys"));
+    assert_eq!(pages, 1);
 }
 
 #[test]

@@ -126,7 +126,7 @@ fn two_servers_become_the_groups_of_one_store_and_have_one_backup() {
     let servers = [1, 2].map(|number| machine.start_alone(number, &[]));
     let mut clients = [1, 2].map(|number| machine.client(number));
     let (first, second) = (machine.address(1), machine.address(2));
-    succeeds(&format!("join {second} --store {first} --wait"), "slots 8192-16383");
+    succeeds(&format!("join {second} --split --store {first} --wait"), "slots 8192-16383");
     // Each key is in the other server's group.
     clients[0].expect(&[("SET foo 2", "OK")]);
     clients[1].expect(&[("SET bar 1", "OK"), ("MGET bar foo", "1 2")]);

@@ -105,7 +105,7 @@ fn two_clusters_are_refused_until_they_are_one_store() {
     let [first, _second] = machine.two_clusters();
     let is_refused = |it: replicated::client::Error| it.message().contains("different clusters");
     assert!(wait_for(60, || clerk(&machine, &[1, 2]).connect().is_err_and(is_refused)));
-    succeeds(&format!("{} --whole", machine.join(2, 1)), "");
+    succeeds(&format!("{} --whole --independent-databases", machine.join(2, 1)), "");
     let clerk = clerk(&machine, &[1, 2]).database(1).connect().unwrap();
     assert_eq!(ask(&clerk, "FLUSHALL"), r#"Status("OK")"#);
     succeeds(&format!("move --database 1 --to 2 --wait --store {}", machine.address(1)), "");

@@ -53,7 +53,7 @@ fn a_move_leaves_values_behind_and_a_restore_of_all_groups_does_not() {
     write_and_delete(&old);
     deadline::until(|| old.client(2).ask("DEL nothing") == "0");
     let store = format!("--wait --store {}", old.address(1));
-    succeeds(&format!("join {} {store}", old.address(2)), "");
+    succeeds(&format!("join {} --split {store}", old.address(2)), "");
     succeeds(&format!("move 0-16383 --to 2 {store}"), "");
     succeeds(&format!("backup {} {}", old.path("backup"), old.address(1)), "");
     assert_eq!(found_in(&old.path(1)), [DELETED, RETURNED, KEPT]);

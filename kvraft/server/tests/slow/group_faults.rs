@@ -22,7 +22,7 @@ fn an_emptied_group_is_no_success() {
     stop(second);
     fs::remove_dir_all(machine.path(2)).unwrap();
     let second = machine.start_group(2, &["--metrics", &machine.address(3)]);
-    expect_soon(machine.port(2), "GET foo", "nil");
+    assert!(wait_for(60, || machine.client(2).figure("taken_for_group") == 1));
     fails(&format!("status --check {}", machine.address(1)), "not all servers are up");
     fails(&format!("status --wait 1s {}", machine.address(1)), "not all servers are up");
     let why = "the servers of a store take it for one of theirs";
@@ -39,7 +39,7 @@ fn a_silent_group_fails_at_once_and_serves_at_once_when_it_is_back() {
     let machine = Machine::new();
     let first = machine.start_group(1, &["--metrics", &machine.address(3)]);
     let second = machine.start_group(2, &[]);
-    succeeds(&machine.join(2, 1), "");
+    succeeds(&machine.split(2, 1), "");
     let mut client = machine.client(1);
     assert_eq!([client.ask("SET bar 1"), client.ask("SET foo 2")], ["OK", "OK"]);
     stop(second);
@@ -100,7 +100,7 @@ fn slots_are_refused_before_they_fill_a_group() {
     let servers = [(1, "3MB"), (2, "3MB"), (3, "1MB")];
     let servers =
         servers.map(|(number, limit)| machine.start_group(number, &["--max-data", limit]));
-    succeeds(&machine.join(2, 1), "");
+    succeeds(&machine.split(2, 1), "");
     let (mut client, store) = (machine.client(1), format!("--store {}", machine.address(1)));
     for command in ["SETRANGE bar 1499999 x", "SETRANGE {foo}\\x01 1399999 x"] {
         assert!(client.ask(command).ends_with("00000"), "{command}");
@@ -120,11 +120,11 @@ fn slots_are_refused_before_they_fill_a_group() {
 
     let [large, small] = [4, 5].map(|number| machine.start_group(number, &["--max-data", "1MB"]));
     assert_eq!(machine.client(4).ask("SETRANGE bar 1999999 x"), "2000000");
-    fails(&machine.join(5, 4), "the new group has no room");
+    fails(&machine.split(5, 4), "the new group has no room");
     // Half of the data would fit, but all of it is in one slot.
     assert_eq!(machine.client(4).ask("DEL bar"), "1");
     assert_eq!(machine.client(4).ask("SETRANGE foo 1499999 x"), "1500000");
-    fails(&machine.join(5, 4), "from 0 bytes to 1.5 MB");
+    fails(&machine.split(5, 4), "from 0 bytes to 1.5 MB");
     assert!(!machine.client(4).text("INFO").contains("plan_version"));
     servers.into_iter().chain([large, small]).for_each(stop);
 }
@@ -165,7 +165,7 @@ fn a_write_that_has_never_left_finds_the_new_owner_of_its_slot() {
     let machine = Machine::new();
     let [first, second] = machine.two_groups();
     let third = machine.start_group(3, &[]);
-    succeeds(&machine.join(3, 1), "");
+    succeeds(&machine.split(3, 1), "");
     let [mut near, mut new] = [1, 3].map(|number| machine.client(number));
     let served = new.figure("served_slots");
     succeeds(&format!("move 12182 --to 3 --store {}", machine.address(1)), "");
@@ -206,7 +206,7 @@ fn each_wait_fails_if_a_group_is_given_up_meanwhile() {
     // No command ends until it is given up.
     stop(second);
     let commands =
-        [machine.join(3, 1), format!("leave 2 {store}"), format!("move 0 --to 3 --wait {store}")];
+        [machine.split(3, 1), format!("leave 2 {store}"), format!("move 0 --to 3 --wait {store}")];
     std::thread::scope(|scope| {
         for command in &commands {
             let version = client.figure("plan_version");

@@ -57,7 +57,17 @@ impl Machine {
     /// Starts the program without a command, for two groups that begin at the port of `number`.
     fn start_local(&self, number: u16, data: &str, errors: Stdio) -> Child {
         let (mut command, port) = (program(), self.port(number).to_string());
-        command.args(["--groups", "2", "--servers", "1", "--port", &port, "--data", data]);
+        command.args([
+            "--groups",
+            "2",
+            "--split",
+            "--servers",
+            "1",
+            "--port",
+            &port,
+            "--data",
+            data,
+        ]);
         command.stdout(Stdio::piped()).stderr(errors).spawn().unwrap()
     }
 
@@ -65,10 +75,15 @@ impl Machine {
         format!("join {} --store {} --wait", self.address(new), self.address(store))
     }
 
+    /// Returns a join that splits database 0, or finds it split.
+    pub fn split(&self, new: u16, store: u16) -> String {
+        format!("{} --split", self.join(new, store))
+    }
+
     /// Starts two groups, with the values 1 and 2 for [`BOTH`].
     pub fn two_groups(&self) -> [Child; 2] {
         let servers = [1, 2].map(|number| self.start_group(number, &[]));
-        succeeds(&self.join(2, 1), "slots 8192-16383");
+        succeeds(&self.split(2, 1), "slots 8192-16383");
         let mut client = self.client(1);
         assert_eq!([client.ask("SET bar 1"), client.ask("SET foo 2")], ["OK", "OK"]);
         servers
@@ -92,10 +107,10 @@ fn a_store_grows_and_shrinks_while_clients_write() {
     let old_cursor = client.ask("SCAN 0").split(' ').next().unwrap().to_string();
     fails(&machine.join(2, 1), "fail with CROSSSLOT");
     fails(
-        &format!("{} {} --force", machine.join(2, 1), machine.address(3)),
+        &format!("{} {} --force", machine.split(2, 1), machine.address(3)),
         "one join after the other",
     );
-    fails(&format!("{} --force", machine.join(1, 2)), "only an empty cluster can join");
+    fails(&format!("{} --force", machine.split(1, 2)), "only an empty cluster can join");
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let counter = scope.spawn(|| {
@@ -121,8 +136,8 @@ fn a_store_grows_and_shrinks_while_clients_write() {
             count..=count + in_doubt
         });
         let change = scope.spawn(|| {
-            succeeds(&format!("{} --force", machine.join(2, 1)), "All slots are in their places");
-            succeeds(&machine.join(3, 2), "group 3");
+            succeeds(&machine.split(2, 1), "All slots are in their places");
+            succeeds(&machine.split(3, 2), "group 3");
             succeeds(
                 &format!("move 12182,0-9 --to 1 --wait --store {}", machine.address(3)),
                 ",12182\n",
@@ -212,15 +227,14 @@ fn a_dead_group_stops_only_its_own_slots_until_it_is_given_up() {
 
     fs::remove_dir_all(machine.path(1)).unwrap();
     let first = machine.start_group(1, &[]);
-    fails(&machine.join(1, 2), "these servers know no group");
-    // Even with a leader, it could be the old server, which still applies its log.
-    expect_soon(machine.port(1), "GET bar", "nil");
+    fails(&machine.split(1, 2), "these servers know no group");
+    assert!(wait_for(60, || machine.client(1).figure("taken_for_group") == 1));
     fails(&give_up, "1 of its servers run");
     stop(first);
     succeeds(&give_up, "slots 0-16383");
     expect_soon(machine.port(2), BOTH, "nil 4");
     let first = machine.start_group(1, &[]);
-    succeeds(&machine.join(1, 2), "group 3");
+    succeeds(&machine.split(1, 2), "group 3");
     expect_soon(machine.port(1), BOTH, "nil 4");
     [first, second].into_iter().for_each(stop);
 }
@@ -229,7 +243,7 @@ fn a_dead_group_stops_only_its_own_slots_until_it_is_given_up() {
 fn a_group_with_too_many_clients_is_not_lost() {
     let machine = Machine::new();
     let servers = [machine.start_group(1, &[]), machine.start_group(2, &["--max-clients", "6"])];
-    succeeds(&machine.join(2, 1), "");
+    succeeds(&machine.split(2, 1), "");
     let mut clients = Vec::new();
     for _ in 0..6 {
         let mut client = machine.client(2);
@@ -257,7 +271,7 @@ fn a_join_takes_a_leave_back() {
         scope.spawn(|| fails(&format!("leave 2 --speed 1KB {store}"), "group 2 stays"));
         let leaves = || run(&format!("status {}", machine.address(1))).1.contains("it leaves");
         assert!((0..300).any(|_| leaves()));
-        succeeds(&format!("join {} --speed 1GB {store}", machine.address(2)), "group 2");
+        succeeds(&format!("join {} --split --speed 1GB {store}", machine.address(2)), "group 2");
     });
     // It can be repeated, also through the group itself.
     succeeds(&format!("join {0} --store {0}", machine.address(2)), "moves no slot");
@@ -275,7 +289,7 @@ fn values_above_the_limit_for_input_reach_their_group() {
     let servers = [machine.start_group(1, &[]), machine.start_group(2, &["--max-input", "1MB"])];
     let mut client = machine.client(1);
     assert_eq!(client.ask("SETRANGE foo 2999999 x"), "3000000");
-    succeeds(&machine.join(2, 1), "All slots are in their places");
+    succeeds(&machine.split(2, 1), "All slots are in their places");
     let set = format!("*3\r\n$3\r\nSET\r\n$3\r\nfoo\r\n$4000000\r\n{}", "x".repeat(4_000_000));
     assert_eq!([client.ask(&set), client.ask("STRLEN foo")], ["OK", "4000000"]);
 
@@ -314,7 +328,7 @@ fn a_restored_group_gets_the_addresses_that_it_has_missed() {
     expect_soon(machine.port(3), "GET bar", "1");
     expect_soon(machine.port(4), "GET foo", "2");
     fails(&format!("leave 2 --lost --store {}", machine.address(3)), "may still run");
-    succeeds(&machine.join(4, 3), "");
+    succeeds(&machine.split(4, 3), "");
 
     // As if the join had been stopped before the second group had the plan.
     stop(second);
@@ -322,12 +336,12 @@ fn a_restored_group_gets_the_addresses_that_it_has_missed() {
     succeeds(&format!("restore {file} {} --group 2", machine.path(4)), "");
     let second = machine.start_group(4, &[]);
     expect_soon(machine.port(4), "GET foo", "2");
-    succeeds(&machine.join(4, 3), "");
+    succeeds(&machine.split(4, 3), "");
     expect_soon(machine.port(4), BOTH, "1 2");
 
     // The counts of writes of a restored store are far ahead of those of a new cluster.
     let third = machine.start_group(5, &[]);
-    succeeds(&machine.join(5, 3), "All slots are in their places");
+    succeeds(&machine.split(5, 3), "All slots are in their places");
     [first, second, third].into_iter().for_each(stop);
 }
 
@@ -381,8 +395,8 @@ fn a_backup_has_all_groups() {
     assert_eq!(machine.client(3).ask("SET foo new"), "OK");
     expect_soon(machine.port(4), BOTH, "1 new");
     expect_soon(machine.port(1), BOTH, "1 2");
-    fails(&machine.join(4, 1), "belongs to another store");
-    for (group, join) in [(2, machine.join(5, 3)), (1, machine.join(4, 5))] {
+    fails(&machine.split(4, 1), "belongs to another store");
+    for (group, join) in [(2, machine.split(5, 3)), (1, machine.split(4, 5))] {
         let _ = fs::remove_dir_all(machine.path(5));
         succeeds(&format!("restore {file} {} --group {group}", machine.path(5)), "");
         let copy = machine.start_group(5, &[]);
@@ -405,7 +419,7 @@ fn a_join_checks_certificates_and_passwords_before_it_changes_anything() {
         machine.start_group(number, &["--certificates", folder, "--password-file", &password])
     });
     let access = format!("--certificates {one} --password-file {password}");
-    let join = format!("{} {access}", machine.join(2, 1));
+    let join = format!("{} {access}", machine.split(2, 1));
     let status = format!("status {} {access}", machine.address(1));
     let both = [&one, &two].map(|folder| fs::read_to_string(authority(folder)).unwrap()).concat();
     fs::write(authority(&one), &both).unwrap();
@@ -442,7 +456,7 @@ fn a_link_gets_long_replies_only_as_fast_as_it_reads() {
     const READS: u64 = 600;
     let machine = Machine::new();
     let servers = [1, 2].map(|number| machine.start_group(number, &["--max-output", "40MB"]));
-    succeeds(&machine.join(2, 1), "");
+    succeeds(&machine.split(2, 1), "");
     let mut client = machine.client(1);
     assert_eq!([client.ask("SETRANGE bar 199999 x"), client.ask("GROUPLINK")], ["200000", "OK"]);
     let mut bytes = Vec::new();
@@ -467,7 +481,7 @@ fn a_program_calls_all_groups() {
     let mut client = machine.client(2);
     let (address, clients) = (client.0.get_ref().local_addr().unwrap(), client.ask("CLIENT LIST"));
     assert!(clients.contains(&format!(" addr={address} ")), "{clients}");
-    succeeds(&machine.join(2, 1), "");
+    succeeds(&machine.split(2, 1), "");
     let put = |key: &str| Command::Put { key: key.into(), value: "1".into() };
     assert_eq!(second.call(put("bar")), Ok(Response::Stored));
     assert_eq!(second.call(Command::All(vec![put("bar"), put("foo")])), Err(CallError::CrossSlot));

@@ -143,7 +143,7 @@ fn one_server_grows_to_three_and_back() {
     let other = machine.start_alone(5, &[]);
     settle(&machine, 5);
     fails(
-        &format!("join {} --store {}", machine.address(5), machine.address(3)),
+        &format!("join {} --split --store {}", machine.address(5), machine.address(3)),
         "changes its servers",
     );
     stop(other);
@@ -211,7 +211,7 @@ fn a_group_with_a_dead_machine_takes_another_group_and_keeps_its_addresses() {
     stop(third);
     settle(&machine, 1);
     settle(&machine, 4);
-    succeeds(&format!("join {} --store {}", machine.address(4), machine.peers()), "");
+    succeeds(&format!("join {} --split --store {}", machine.address(4), machine.peers()), "");
     // The address of the other group would leave open which cluster is meant.
     let only_own = |line: String| line.replace(&format!(",{}", machine.address(4)), "");
     let add = |machine, number, more| only_own(add(machine, number, more));

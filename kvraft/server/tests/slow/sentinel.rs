@@ -3,7 +3,7 @@
 use crate::machine::{Client, KillOnDrop, LONG_ELECTION_TIMEOUT, Machine, succeeds, wait_for};
 use std::fs;
 
-const WHERE: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME any-name";
+const WHERE: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
 
 /// What node-redis sends.
 const LISTEN: &str = "PSUBSCRIBE [-+]sdown switch-master";
@@ -42,17 +42,19 @@ fn stop_leader(servers: &mut [KillOnDrop], leader: u16) {
 #[test]
 fn clients_find_the_leader_and_hear_of_the_next_one() {
     let machine = Machine::new();
-    let mut servers = machine.start_three(&[LONG_ELECTION_TIMEOUT, "--master-names=jobs, cache"]);
+    let mut servers =
+        machine.start_three(&[LONG_ELECTION_TIMEOUT, "--master-names=mymaster, cache"]);
     let leader = leader(&machine);
     let follower = leader % 3 + 1;
     let mut sentinel = machine.client(follower);
     let masters = sentinel.ask("SENTINEL MASTERS");
-    for part in ["name jobs ip 127.0.0.1 port", "name cache ", "flags master ", "sentinels 2"] {
+    for part in ["name mymaster ip 127.0.0.1 port", "name cache ", "flags master ", "sentinels 2"] {
         assert!(masters.contains(part), "{masters}");
     }
-    assert_eq!(sentinel.ask("SENTINEL SENTINELS x").matches("flags sentinel").count(), 2);
+    assert_eq!(sentinel.ask("SENTINEL SENTINELS mymaster").matches("flags sentinel").count(), 2);
     sentinel.expect(&[
-        ("SENTINEL MASTER x", "name x ip 127.0.0.1"),
+        ("SENTINEL MASTER cache", "name cache ip 127.0.0.1"),
+        ("SENTINEL MASTER x", "ERR No such master"),
         ("PUBLISH +switch-master forged", "ERR only the servers"),
         ("SUBSCRIBE +switch-master", "subscribe"),
     ]);
@@ -63,9 +65,8 @@ fn clients_find_the_leader_and_hear_of_the_next_one() {
 
     stop_leader(&mut servers, leader);
     let port = machine.port(master(&machine, follower, leader));
-    // A name that the servers have shared may come first.
-    while !other.answer().starts_with("message +switch-master cache ") {}
-    let expected = format!("x 127.0.0.1 {} 127.0.0.1 {port}", machine.port(leader));
+    assert!(other.answer().starts_with("message +switch-master cache "));
+    let expected = format!("mymaster 127.0.0.1 {} 127.0.0.1 {port}", machine.port(leader));
     while !sentinel.answer().ends_with(&expected) {}
 }
 
@@ -85,7 +86,7 @@ fn a_leader_that_is_cut_off_disconnects_the_clients_that_were_sent_to_it() {
     servers.clear();
     client.expect_end();
     master(&machine, leader, leader);
-    monitor.expect(&[("SENTINEL MASTERS", "name any-name ip"), (LISTEN, "psubscribe")]);
+    monitor.expect(&[("SENTINEL MASTERS", "name mymaster ip"), (LISTEN, "psubscribe")]);
 }
 
 #[test]
@@ -106,7 +107,10 @@ fn the_full_leader_of_a_group_is_not_named() {
     let _servers = machine.start_three(&[LONG_ELECTION_TIMEOUT, "--max-clients=8"]);
     let _second = KillOnDrop(machine.start_alone(4, &[]));
     assert!(wait_for(60, || machine.client(4).ask("DEL nothing") == "0"));
-    succeeds(&format!("join {} --wait --store {}", machine.address(4), machine.peers()), "");
+    succeeds(
+        &format!("join {} --split --wait --store {}", machine.address(4), machine.peers()),
+        "",
+    );
     let leader = leader(&machine);
     let mut clients = Vec::new();
     // The leader may still count connections that have just been closed.
@@ -129,7 +133,10 @@ fn sentinel_ports_name_each_other_and_carry_only_events() {
     let mut servers = Vec::from([1, 2, 3].map(|id| KillOnDrop(start(id))));
     for id in 1..=3 {
         let next = format!("port {} ", ports.port(id % 3 + 1));
-        assert!(wait_for(60, || ports.client(id).ask("SENTINEL SENTINELS x").contains(&next)));
+        assert!(wait_for(60, || ports
+            .client(id)
+            .ask("SENTINEL SENTINELS mymaster")
+            .contains(&next)));
     }
     let leader = leader(&machine);
     let follower = leader % 3 + 1;
@@ -141,32 +148,13 @@ fn sentinel_ports_name_each_other_and_carry_only_events() {
     let master = format!("master0:name=mymaster,status=ok,address={}", machine.address(leader));
     assert!(wait_for(60, || sentinel.ask("INFO").contains(&master)));
     let id = ports.client(leader).ask("SENTINEL MYID");
-    assert!(sentinel.ask("SENTINEL SENTINELS x").contains(&format!("runid {id} ")));
+    assert!(sentinel.ask("SENTINEL SENTINELS mymaster").contains(&format!("runid {id} ")));
     sentinel.expect(&[("PSUBSCRIBE *", "psubscribe * 1"), ("PING", "pong")]);
     machine.client(follower).expect(&[("PUBLISH +sdown forged", "0")]);
 
     servers.remove(usize::from(leader) - 1);
-    for name in ["any-name", "mymaster"] {
-        assert!(sentinel.answer().starts_with(&format!("pmessage * +sdown master {name} 127.")));
-        assert!(sentinel.answer().starts_with(&format!("pmessage * +switch-master {name} 127.")));
-    }
-}
-
-#[test]
-fn servers_share_the_names_that_they_learn_and_refuse_those_that_they_cannot_announce() {
-    let machine = Machine::new();
-    let mut servers = machine.start_three(&[LONG_ELECTION_TIMEOUT]);
-    let leader = leader(&machine);
-    let (mut asked, mut listener) = (machine.client(leader), machine.client(leader % 3 + 1));
-    for number in 0..1_000 {
-        asked.expect(&[(&format!("SENTINEL MASTER app-{number}"), "name app-")]);
-    }
-    asked.expect(&[(WHERE, "nil"), ("SENTINEL MASTER more", "ERR No such master")]);
-    listener.expect(&[("SUBSCRIBE +switch-master", "subscribe")]);
-    // Each report of the follower is a round, and follows the answer to the one before.
-    assert!(wait_for(60, || asked.figure("rounds") > 4));
-    stop_leader(&mut servers, leader);
-    assert!(listener.answer().starts_with("message +switch-master app-0 "));
+    assert!(sentinel.answer().starts_with("pmessage * +sdown master mymaster 127."));
+    assert!(sentinel.answer().starts_with("pmessage * +switch-master mymaster 127."));
 }
 
 /// Starts one server with users. Its Sentinel port is that of number 2.
@@ -176,25 +164,6 @@ fn start_with_users(option: &str) -> (Machine, KillOnDrop) {
     fs::write(&file, USERS).unwrap();
     let server = machine.start_alone(1, &["--users-file", &file, "--sentinel-port", &port, option]);
     (machine, KillOnDrop(server))
-}
-
-#[test]
-fn clients_without_a_login_cannot_use_up_the_names() {
-    let (machine, _server) = start_with_users("--sentinel-without-login");
-    assert!(wait_for(60, || machine.log(1).contains("server 1 leads")));
-    let mut stranger = machine.client(2);
-    for number in 0..100 {
-        stranger.expect(&[(&format!("SENTINEL MASTER app-{number}"), "name app-")]);
-    }
-    stranger.expect(&[("SENTINEL MASTER more", "ERR No such master")]);
-    for port in [1, 2] {
-        machine.client(port).expect(&[
-            ("AUTH two", "OK"),
-            (&format!("SENTINEL MASTER jobs-{port}"), "name jobs-"),
-            ("SENTINEL MASTER aufträge", "name auftr"),
-            ("SENTINEL MASTER 'two words'", "ERR No such master"),
-        ]);
-    }
 }
 
 fn expect_only_a_sentinel(client: &mut Client) {

@@ -102,7 +102,7 @@ fn a_string_grows_beyond_8_mib_and_only_then_raises_the_level() {
     clients[0].check("DEL bits => 1");
     let other = machine.start_alone(2, &[]);
     expect_soon(machine.port(2), "PING", "PONG");
-    let join = format!("join {} --store {} --force", machine.address(2), machine.address(1));
+    let join = format!("join {} --store {} --split", machine.address(2), machine.address(1));
     fails(&join, "strings of more than 8 MiB");
     [server, other].into_iter().for_each(stop);
 }

@@ -120,7 +120,7 @@ fn changes_of_the_membership_outlast_a_freeze_and_an_election() {
 #[test]
 fn changes_of_the_groups_outlast_a_freeze_and_an_election() {
     let rounds: [Round<'_>; 4] = [
-        &[("join SPARE --cluster PEERS --wait", "All slots are in their places")],
+        &[("join SPARE --split --cluster PEERS --wait", "All slots are in their places")],
         &[
             ("move 0-99 --to 2 --cluster PEERS", "slots 0-99,"),
             ("balance --cluster PEERS", "group 2"),

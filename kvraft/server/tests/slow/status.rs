@@ -102,7 +102,7 @@ fn neither_a_second_name_nor_another_cluster_stands_for_a_voter() {
     let group = machine.start_alone(5, &[]);
     settle(&machine, 5);
     let (is_success, text) =
-        run(&format!("join {} --store {} --wait", machine.address(5), machine.address(4)));
+        run(&format!("join {} --split --store {} --wait", machine.address(5), machine.address(4)));
     assert!(is_success, "{text}");
     expect_soon(&["--check", &addresses(&machine, &[1, 2, 3, 4])], 4, &foreign);
     let foreign = format!("{}: it belongs to another cluster", machine.address(1));

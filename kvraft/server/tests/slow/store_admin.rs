@@ -54,7 +54,7 @@ fn an_admin_moves_slots_and_outlives_the_group_that_it_was_given() {
     let admin = admin(&machine);
     assert_eq!(admin.plan(), Ok(None));
     fails(admin.balance(), &ErrorKind::NoGroups, "no groups");
-    let change = join(&admin, machine.address(2), JoinOptions::default());
+    let change = join(&admin, machine.address(2), JoinOptions::default().split());
     assert_eq!((change.joined_group(), change.previous), (Some(2), None));
     assert_eq!(machine.client(1).ask("SET bar 1"), "OK");
 
@@ -88,7 +88,7 @@ fn an_admin_finds_the_latest_plan_after_a_restart() {
         [1, 2, 3].map(start_one)
     };
     let servers = start_all();
-    let options = JoinOptions::default();
+    let options = JoinOptions::default().split();
     let plan = join(&admin(&first), second.peers(), options).plan;
     drop(servers);
     let servers = start_all();
@@ -104,8 +104,9 @@ fn a_join_protects_clients_as_the_command_does() {
     let machine = Machine::new();
     let _servers = [1, 2].map(|number| start(&machine, number, &[]));
     let (admin, options) = (admin(&machine), JoinOptions::default());
+    fails(admin.join([machine.address(2)], options), &ErrorKind::NeedsLayout, "`whole`");
     deadline::until(|| machine.client(1).ask("RPUSH list a") == "1");
-    fails(admin.join([machine.address(2)], options), &ErrorKind::NeedsLayout, "RPUSH");
+    fails(admin.join([machine.address(2)], options.force()), &ErrorKind::NeedsLayout, "RPUSH");
     assert_eq!(admin.plan(), Ok(None));
     join(&admin, machine.address(2), options.whole());
     fails(admin.join([machine.address(2)], options.split()), &ErrorKind::Invalid, "`split`");
@@ -118,7 +119,7 @@ fn a_wait_ends_at_its_timeout_and_reports_lost_keys() {
     let machine = Machine::new();
     let [_first, second] = [1, 2].map(|number| start(&machine, number, &[]));
     let admin = admin(&machine);
-    join(&admin, machine.address(2), JoinOptions::default());
+    join(&admin, machine.address(2), JoinOptions::default().split());
     drop(second);
     let change = admin.move_slots(Some(0..SLOTS), 1).unwrap();
     fails(admin.wait(&change, SHORT), &ErrorKind::StillMoving, "");
@@ -150,7 +151,7 @@ fn an_admin_needs_the_password_and_the_authority() {
     let _servers = [1, 2].map(|number| start(&machine, number, &options));
     let with_tls = || admin(&machine).certificates(&own);
     let right = with_tls().password("secret\n");
-    join(&right, machine.address(2), JoinOptions::default());
+    join(&right, machine.address(2), JoinOptions::default().split());
     assert!(!format!("{right:?}").contains("secret"));
 
     fails(admin(&machine).plan(), &ErrorKind::Denied, "it uses TLS");
@@ -164,7 +165,7 @@ fn a_join_waits_for_a_server_that_is_down() {
     let (old, new) = (Machine::new(), Machine::new());
     let (_first, mut servers) = (start(&old, 1, &[]), new.start_three(&[]));
     drop(servers.pop());
-    let options = JoinOptions::default();
+    let options = JoinOptions::default().split();
     let hasty = admin(&old).timeout(Duration::from_secs(6));
     fails(hasty.join([new.peers()], options), &ErrorKind::Unavailable, "no answer within");
     servers.push(KillOnDrop(new.start(3, &[])));
@@ -208,7 +209,7 @@ fn a_wait_reports_a_group_whose_authority_is_unknown() {
     let _first = start(&machine, 1, &["--certificates", &folders[0]]);
     let _second = start(&machine, 2, &["--certificates", &folders[1]]);
     let with_both = admin(&machine).certificates(&folders[0]);
-    let change = join(&with_both, machine.address(2), JoinOptions::default());
+    let change = join(&with_both, machine.address(2), JoinOptions::default().split());
 
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("authority.crt"), &authorities[0]).unwrap();
@@ -221,6 +222,6 @@ fn a_program_can_poll_with_short_waits() {
     let machine = Machine::new();
     let _servers = [1, 2].map(|number| start(&machine, number, &[]));
     let admin = admin(&machine);
-    let change = admin.join([machine.address(2)], JoinOptions::default()).unwrap();
+    let change = admin.join([machine.address(2)], JoinOptions::default().split()).unwrap();
     deadline::until(|| admin.wait(&change, Duration::ZERO).is_ok());
 }

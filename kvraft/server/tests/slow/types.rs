@@ -152,7 +152,7 @@ fn collections_survive_a_restart_and_a_backup_but_keep_out_groups() {
         expect_soon(machine.port(number), "SCARD s", members);
         machine.client(number).check(CONTENTS);
     }
-    let join = format!("{} --force", machine.join(3, 1));
+    let join = machine.split(3, 1);
     fails(&join, "so it can't be split");
     machine.client(1).check("FLUSHALL => OK");
     succeeds(&join, "");
@@ -286,15 +286,20 @@ fn a_script_does_not_overtake_the_earlier_commands_of_its_pipeline() {
 }
 
 #[test]
-fn a_reused_number_gets_the_first_reply_in_a_valid_form() {
+fn a_reused_number_is_refused_or_gets_the_first_reply_in_a_valid_form() {
     let (machine, _, server) = start_new(&[]);
     let mut client = machine.client(1);
     client.check("HSET h a 1 => 1\nSET k old => OK");
-    let session = client.ask("SESSION");
-    for command in ["GETSET k new", "GETDEL k", "LPOP l"] {
-        client.check_pipeline(&format!("ONCE {session} 1 {command} => old\nGET k => new"));
-    }
+    let once = format!("ONCE {} 1", client.ask("SESSION"));
+    client.check(&format!("{once} GETSET k new => old\n{once} LPOP l => …has used this number"));
+    // A server that hasn't seen the first command can't tell the second one from a retry.
     stop(server);
+    for command in ["GETDEL k", "LPOP l"] {
+        let server = machine.start_alone(1, &[]);
+        expect_soon(machine.port(1), "GET k", "new");
+        machine.client(1).check_pipeline(&format!("{once} {command} => old\nGET k => new"));
+        stop(server);
+    }
 }
 
 #[test]
@@ -419,7 +424,8 @@ fn a_join_does_not_end_lua_or_messages_unasked() {
     }
     expect_refusal(&machine.join(2, 1), "subscribed or blocked right now");
     machine.client(1).check("EVAL \"return 2\" 0 => 2");
-    succeeds(&format!("{} --force", machine.join(2, 1)), "All slots are in their places");
+    fails(&format!("{} --force", machine.join(2, 1)), "--whole keeps database 0");
+    succeeds(&machine.split(2, 1), "All slots are in their places");
     machine.client(1).check("EVAL \"return 2\" 0 => …has no Lua");
     servers.into_iter().for_each(stop);
 }

@@ -173,11 +173,49 @@ fn a_user_cannot_use_the_session_of_another() {
     writer.expect(&[("SET a secret", "OK"), (&format!("{once} 1 GETSET a 1"), "secret")]);
     stranger.expect(&[
         ("SELECT 5", "OK"),
-        (&format!("{once} 1 INCRBY b 7"), "7"),
-        (&format!("{once} 2 INCRBY b 7"), "14"),
+        (&format!("{once} 1 GETSET a 1"), "UNKNOWN outcome: the session belongs to another"),
+        (&format!("{once} 2 INCRBY b 7"), "UNKNOWN outcome: the session belongs to another"),
     ]);
     let again = format!("{once} 2 INCR a");
     writer.expect(&[(&again, "2"), (&again, "2")]);
+}
+
+#[test]
+fn a_retry_counts_once_whoever_its_user_is_by_then() {
+    let promoted = USERS.replace("\"write\"\ndatabases = [0, 1]", "\"admin\"");
+    let renamed = USERS.replace("[writer]", "[author]");
+    let (machine, _server) = start(USERS);
+    let ask = |command: &str| {
+        let mut client = machine.client(1);
+        client.expect(&[("AUTH writer-1", "OK")]);
+        client.ask(command)
+    };
+    for (round, users) in [&promoted, USERS, &renamed].into_iter().enumerate() {
+        // Clerks and version 0.8.0 name their sessions as in the second line.
+        let own = format!("ONCE {} 1 INCR own{round}", ask("SESSION"));
+        let untagged = format!("ONCE 0-{round} 1 INCR untagged{round}");
+        assert_eq!([&own, &own, &untagged, &untagged].map(|it| ask(it)), ["1"; 4]);
+        fs::write(machine.path("users"), users).unwrap();
+        assert!(wait_for(60, || machine.log(1).matches("again: it has").count() > round));
+        for retry in [own, untagged] {
+            assert!(ask(&retry).starts_with("UNKNOWN outcome"), "{retry}");
+        }
+        assert_eq!(ask(&format!("MGET own{round} untagged{round}")), "1 1");
+        assert_eq!(ask(&format!("ONCE 0-{round} 2 INCR untagged{round}")), "2", "a clerk goes on");
+    }
+}
+
+#[test]
+fn a_user_learns_nothing_of_the_channels_in_other_databases() {
+    let (machine, _server) = start(USERS);
+    let [mut writer, mut own, mut stranger, mut root] =
+        ["writer", "stranger", "stranger", "root"].map(|user| log_in(&machine, user));
+    writer.expect(&[("SUBSCRIBE secret", "subscribe"), ("PSUBSCRIBE s*", "psubscribe")]);
+    own.expect(&[("SELECT 5", "OK"), ("SUBSCRIBE own", "subscribe")]);
+    stranger.expect(&[("SELECT 5", "OK"), ("PUBSUB NUMPAT", "0"), ("PUBLISH secret a", "0")]);
+    assert_eq!(stranger.ask("PUBSUB CHANNELS"), "own");
+    assert_eq!(stranger.ask("PUBSUB NUMSUB secret own"), "secret 0 own 1");
+    assert_eq!(root.ask("PUBSUB CHANNELS"), "own secret");
 }
 
 #[test]

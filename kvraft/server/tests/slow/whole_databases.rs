@@ -31,7 +31,8 @@ fn a_store_keeps_everything_through_a_join_moves_and_a_backup() {
     let servers = machine.two_clusters();
     machine.client(1).expect(&[("RPUSH jobs a b", "2"), ("SELECT 3", "OK"), ("SADD s x", "1")]);
     fails(&machine.join(2, 1), "--whole keeps database 0 in one group");
-    succeeds(&format!("{} --whole", machine.join(2, 1)), "keeps all databases whole");
+    let join = format!("{} --whole --independent-databases", machine.join(2, 1));
+    succeeds(&join, "keeps all databases whole");
     fails(&format!("{} --split", machine.join(2, 1)), "only the first join decides");
 
     fails(&format!("move 3 --to 1 --store {}", machine.address(1)), "slot 3 has no database");
@@ -77,7 +78,7 @@ fn a_join_splits_only_database_0_and_only_when_told() {
     let mut client = machine.select(1, 1);
     client.expect(&[("RPUSH jobs a", "1")]);
     fails(&machine.join(2, 1), "may have had more than strings");
-    succeeds(&format!("{} --split", machine.join(2, 1)), "The other databases keep everything");
+    succeeds(&format!("{} --split", machine.join(2, 1)), "Only database 1 has pub/sub");
     fails(&format!("{} --whole", machine.join(2, 1)), "has split database 0 for good");
     fails(&machine.move_database("0", 2), "has split database 0 over all slots");
     fails(&machine.move_database("64", 2), "expected a database from 0 to 63");
@@ -115,16 +116,22 @@ fn a_join_refuses_to_separate_channels_that_clients_share() {
     machine.select(1, 2).expect(&[("PUBLISH news a", "1")]);
     assert_eq!(subscriber.answer(), "message news a");
     let join = format!("{} --whole", machine.join(2, 1));
-    fails(&join, "subscribers in another database");
-    succeeds(&format!("{join} --force"), "");
+    fails(&join, "have used pub/sub in database 1");
+    fails(&format!("{join} --independent-databases"), "subscribers in another database");
+    succeeds(&format!("{join} --force"), "Only database 0 has pub/sub");
     subscriber.expect_end();
+
+    let mut publisher = machine.select(2, 1);
+    publisher.expect(&[("PUBLISH news b", "ERR this store has several groups")]);
+    succeeds(&format!("{} --independent-databases", machine.join(2, 1)), "");
+    assert!(wait_for(60, || publisher.ask("PUBLISH news c") == "0"));
 }
 
 #[test]
 fn a_lost_group_disconnects_only_the_subscribers_of_its_databases() {
     let machine = Machine::new();
     let [_first, second] = machine.two_clusters();
-    succeeds(&format!("{} --whole", machine.join(2, 1)), "");
+    succeeds(&format!("{} --whole --independent-databases", machine.join(2, 1)), "");
     let [mut kept, mut lost] = [0, 1].map(|database| machine.select(1, database));
     kept.expect(&[("SUBSCRIBE news", "subscribe")]);
     lost.expect(&[("SUBSCRIBE news", "subscribe")]);
@@ -141,6 +148,49 @@ fn a_lost_group_disconnects_only_the_subscribers_of_its_databases() {
     lost.expect_end();
     machine.client(1).ask("PUBLISH news kept");
     assert_eq!(kept.answer(), "message news kept");
+}
+
+/// Checks that a server refuses keys and messages, for this reason.
+fn expect_no_service(machine: &Machine, number: u16, reason: &str) {
+    for command in ["GET a", "SET a 2", "BLPOP q 0", "SUBSCRIBE news", "PUBLISH news a"] {
+        let answer = machine.client(number).ask(command);
+        assert!(answer.starts_with("LOADING") && answer.contains(reason), "{command}: {answer}");
+    }
+}
+
+#[test]
+fn a_wiped_group_serves_no_keys_also_after_a_restart() {
+    let machine = Machine::new();
+    let [first, second] = machine.two_clusters();
+    succeeds(&format!("{} --whole", machine.join(2, 1)), "");
+    drop((first, second));
+    std::fs::remove_dir_all(machine.path(2)).unwrap();
+
+    // Its first clients mark its data directory as a group's would be.
+    let second = KillOnDrop(machine.start_group(2, &[]));
+    expect_soon(machine.port(2), "RPUSH list a", "1");
+    let mut subscriber = machine.client(2);
+    subscriber.expect(&[("SUBSCRIBE news", "subscribe")]);
+    let first = KillOnDrop(machine.start_group(1, &[]));
+    assert!(wait_for(60, || machine.client(2).figure("taken_for_group") == 1));
+    subscriber.expect_end();
+    expect_no_service(&machine, 2, "take it for one of theirs");
+
+    drop((first, second));
+    let _second = KillOnDrop(machine.start_group(2, &[]));
+    expect_no_service(&machine, 2, "take it for one of theirs");
+}
+
+#[test]
+fn a_group_that_was_given_up_serves_no_keys() {
+    let machine = Machine::new();
+    let [_first, second] = machine.two_clusters();
+    succeeds(&format!("{} --whole", machine.join(2, 1)), "");
+    drop(second);
+    succeeds(&format!("leave 2 --lost --store {}", machine.address(1)), "");
+    let _second = KillOnDrop(machine.start_group(2, &[]));
+    assert!(wait_for(60, || machine.log(2).contains("its group was given up")));
+    expect_no_service(&machine, 2, "given up");
 }
 
 #[test]

@@ -29,6 +29,13 @@ pub enum Layout {
     Whole,
 }
 
+impl Layout {
+    /// Returns the lowest database that isn't split.
+    pub fn first_whole_database(self) -> u8 {
+        u8::from(self != Self::Whole)
+    }
+}
+
 /// Names a group. It is random, and stored only in the group's own log. So a cluster that is built
 /// anew at the same addresses is another group, and can't confirm a slot that it never got. The
 /// default stands for an unknown group.
@@ -49,6 +56,7 @@ impl GroupId {
 /// Every group has a copy. Only the first group makes the next version, so two plans with the same
 /// version are equal.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(from = "StoredPlan", into = "StoredPlan")]
 #[non_exhaustive]
 pub struct Plan {
     /// A random number that all groups of the store have.
@@ -65,6 +73,42 @@ pub struct Plan {
     /// How many bytes each group may give away in a second, as the store counts
     /// [sizes](crate::Values::size).
     pub speed: u64,
+    /// Whether each database has its own channels, and `FLUSHALL` clears one after the other. If
+    /// not, the store refuses what would need several databases at once.
+    pub has_independent_databases: bool,
+}
+
+/// The encoding of a [`Plan`], which can't get fields.
+#[derive(Serialize, Deserialize)]
+struct StoredPlan {
+    store: u64,
+    version: u64,
+    groups: Vec<Group>,
+    /// With the bit [`NOT_INDEPENDENT`].
+    last_number: u32,
+    wishes: BySlot<GroupId>,
+    speed: u64,
+}
+
+/// Servers up to version 0.8.0 only copy this bit. The stores that they have founded lack it.
+const NOT_INDEPENDENT: u32 = 1 << 31;
+
+impl From<StoredPlan> for Plan {
+    fn from(StoredPlan { store, version, groups, last_number, wishes, speed }: StoredPlan) -> Self {
+        let has_independent_databases = last_number & NOT_INDEPENDENT == 0;
+        let last_number = last_number & !NOT_INDEPENDENT;
+        Self { store, version, groups, last_number, wishes, speed, has_independent_databases }
+    }
+}
+
+impl From<Plan> for StoredPlan {
+    fn from(plan: Plan) -> Self {
+        let Plan { store, version, groups, mut last_number, wishes, speed, .. } = plan;
+        if !plan.has_independent_databases {
+            last_number |= NOT_INDEPENDENT;
+        }
+        Self { store, version, groups, last_number, wishes, speed }
+    }
 }
 
 /// A group in a [`Plan`].
@@ -99,9 +143,15 @@ impl Plan {
 
     /// Creates the plan of a store with one group.
     pub fn new(first: GroupId, servers: Vec<String>) -> Self {
-        let (wishes, speed) = (BySlot::all(first), Self::SPEED);
-        let mut plan =
-            Self { store: first.0, version: 1, groups: Vec::new(), last_number: 0, wishes, speed };
+        let mut plan = Self {
+            store: first.0,
+            version: 1,
+            groups: Vec::new(),
+            last_number: 0,
+            wishes: BySlot::all(first),
+            speed: Self::SPEED,
+            has_independent_databases: true,
+        };
         plan.add(first, servers);
         plan
     }
@@ -125,6 +175,11 @@ impl Plan {
             WHOLE => Layout::Whole,
             _ => Layout::Strings,
         }
+    }
+
+    /// Returns the only database that has pub/sub, or `None` if each has its own channels.
+    pub fn channel_database(&self) -> Option<u8> {
+        (!self.has_independent_databases).then_some(self.layout().first_whole_database())
     }
 
     /// Returns a `Found`, an `Enter` or a `Ready` in the form for the store's layout. Added in

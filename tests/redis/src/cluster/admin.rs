@@ -92,6 +92,7 @@ impl Operator {
             Layout::Split => group::Layout::Split,
             Layout::Whole => group::Layout::Whole,
         };
+        admin.has_independent_databases = Some(!self.case.has_one_channel_database);
         let person =
             Person { admin, desk: self.desk.clone(), case: self.case.clone(), leave: None };
         self.task = Some(Box::pin(async move { task(person).await }));

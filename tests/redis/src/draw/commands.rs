@@ -138,6 +138,9 @@ impl Commands {
                     let write = self.command(Family::Templates(templates));
                     self.once.push(format!("ONCE $session {} {write}", self.once.len() + 1));
                     commands.extend(self.once.last().cloned());
+                    if self.once.len().is_multiple_of(4) {
+                        commands.push(format!("ONCE $session {} DEL reused", self.once.len()));
+                    }
                 }
                 Family::Once if had_session || !self.has_session => {
                     self.has_session = true;

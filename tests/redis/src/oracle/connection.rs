@@ -337,6 +337,15 @@ impl<'a> Reader<'a, '_> {
             Ok(spec) if spec.effect != Effect::Reads => step(spec, &words[3..]),
             _ => return expect_error(request, "ERR"),
         };
+        let earlier = self.conversation.requests[..self.place.1 - 1].last();
+        if let Some(earlier) = earlier.filter(|it| is_reused(&it.words, words)) {
+            // The server may have found the earlier command invalid, and left its number unused.
+            let may_be_unused = |it: &Reply| it.is_error("ERR") || it.is_error("CROSSSLOT");
+            if earlier.reply().is_some_and(may_be_unused) {
+                return Ok(());
+            }
+            return expect_error(request, "ERR the session has used this number");
+        }
         let fate = self.fate(request, &[], std::slice::from_ref(&step), true)?;
         if let Fate::Answered(reply) = fate {
             step.reply = reply.clone();
@@ -416,6 +425,11 @@ impl<'a> Reader<'a, '_> {
         self.ops.extend(watches.into_iter().chain([op]));
         Ok(())
     }
+}
+
+/// Returns whether two different commands with `ONCE` have the same session and number.
+fn is_reused(earlier: &[Bytes], later: &[Bytes]) -> bool {
+    earlier.starts_with(&later[..3]) && earlier != later
 }
 
 fn one(step: Step) -> Action {

@@ -1,6 +1,7 @@
-//! `KEYS`, `SCAN` and `RANDOMKEY` don't read at one moment. But a key that they return has existed
-//! at some moment, and one that they leave out has been missing at some moment. So each becomes an
-//! `EXISTS` for each key.
+//! `SCAN` and `RANDOMKEY` don't read at one moment, nor does `KEYS` in a split database. But a key
+//! that they return has existed at some moment, and one that they leave out has been missing at
+//! some moment. So each becomes an `EXISTS` for each key. For any other `KEYS`, these are one
+//! operation.
 
 use super::refusals::WRONG;
 use super::{Facts, Op};
@@ -71,6 +72,7 @@ impl Pages {
             missing: if cursor.is_none() { facts.keys.clone() } else { BTreeSet::new() },
             found: BTreeSet::new(),
         });
+        let first_op = ops.len();
         for key in keys {
             let Reply::Bulk(key) = key else { return wrong("expected keys") };
             if !matches(pattern, key) || !scan.found.insert(key.clone()) {
@@ -87,6 +89,14 @@ impl Pages {
             }
             Some(next) => drop(self.0.insert(next.into(), scan)),
             None => {}
+        }
+        if is(&words[0], "KEYS") && !facts.may_split {
+            let steps = ops.drain(first_op..).flat_map(|it| match it.action {
+                Action::Commands(_, steps) => steps,
+                _ => unreachable!("each is an EXISTS"),
+            });
+            let action = Action::Commands(Vec::new(), steps.collect());
+            ops.push(Op { action, ..*op });
         }
         Ok(())
     }

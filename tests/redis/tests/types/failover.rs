@@ -3,7 +3,7 @@
 use crate::{CaseBuilder, case};
 use labrpc::Rng;
 
-const WHERE: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME x";
+const WHERE: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
 
 /// Returns the servers whose addresses are in the replies.
 fn named(log: &str) -> Vec<usize> {
@@ -55,7 +55,7 @@ fn a_leader_is_named_again_when_it_has_room() {
     assert_eq!(named(&full_leader().at(3_000, 2, WHERE).log()), [1]);
     assert_eq!(named(&full_leader().at(13_000, 2, WHERE).log()), [0]);
     let log = full_leader().at(3_000, 2, WHERE).between(3_000, 14_000, 2, "SUBSCRIBE +sdown").log();
-    assert!(!log.contains("master x n1"), "the clients of the stand-in must stay\n{log}");
+    assert!(!log.contains("master mymaster n1"), "the clients of the stand-in must stay\n{log}");
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn a_server_that_is_cut_off_tells_its_listeners_to_leave() {
     case(&["1000ms isolate n0"])
         .at(0, 0, WHERE)
         .at(2_500, 0, "SUBSCRIBE +sdown")
-        .shows(&["master x n0.invalid 1"]);
+        .shows(&["master mymaster n0.invalid 1"]);
 }
 
 #[test]
@@ -73,4 +73,18 @@ fn a_minority_names_each_of_the_other_servers_in_turn() {
         case = case.at(1_000 * second, 0, WHERE);
     }
     assert_eq!(named(&case.log()), [1, 2, 3, 4]);
+}
+
+#[test]
+fn an_unknown_name_leads_to_no_keys() {
+    let others =
+        ["MASTER", "SENTINELS", "REPLICAS", "CKQUORUM"].map(|it| format!("SENTINEL {it} a"));
+    let log = case(&[])
+        .at(0, 0, "SENTINEL GET-MASTER-ADDR-BY-NAME a")
+        .at(1_000, 1, &others.join(";"))
+        .log();
+    assert!(log.contains("BY-NAME a -> nil"), "{log}");
+    for command in others {
+        assert!(log.contains(&format!("{command} -> -ERR No such master")), "{log}");
+    }
 }

@@ -7,6 +7,7 @@ mod excuses;
 mod failover;
 mod gaps;
 mod limits;
+mod meaning;
 mod moves;
 mod paths;
 mod protocols;

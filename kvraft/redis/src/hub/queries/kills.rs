@@ -67,7 +67,7 @@ impl Kills {
                 return true;
             }
             notifier.answer(&query.client, |writer| {
-                query.question.finish(query.counts.as_ref(), shared, writer);
+                query.finish(*servers, shared, writer);
             });
             false
         });

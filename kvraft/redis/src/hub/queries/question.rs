@@ -5,15 +5,17 @@ use crate::glob::matches;
 use crate::hub::subscribers::{Subscribers, after_star};
 use crate::mailbox::TopicKind;
 use crate::shared::Shared;
+use crate::users::DatabaseSet;
 use kvraft_resp::{Writer, WriterExt};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The [spaces](kvraft_store::internal::calls::Message::space) of questions. The channel is the id
-/// of the query. Version 0.4.0 ignores the second one.
+/// of the query. Version 0.8.0 ignores the last one.
 const ABOUT_SUBSCRIBERS: u8 = 2;
 const ABOUT_CLIENTS: u8 = 4;
+const ABOUT_SOME_SUBSCRIBERS: u8 = 5;
 
 /// How many bytes a server compares for a question.
 const MAX_COMPARED: usize = 64 << 20;
@@ -41,8 +43,8 @@ pub enum ClientAction {
 }
 
 pub enum Question {
-    /// The words after `PUBSUB`.
-    Subscribers(Vec<Bytes>),
+    /// The words after `PUBSUB`, and the databases whose subscribers the asker may see.
+    Subscribers(Vec<Bytes>, DatabaseSet),
     Clients(Selection, ClientAction),
 }
 
@@ -50,7 +52,12 @@ impl Question {
     /// Returns the space and the payload of its message.
     pub(super) fn encode(&self) -> (u8, Vec<u8>) {
         match self {
-            Self::Subscribers(words) => (ABOUT_SUBSCRIBERS, labgob::encode(words)),
+            Self::Subscribers(words, DatabaseSet::ALL) => {
+                (ABOUT_SUBSCRIBERS, labgob::encode(words))
+            }
+            Self::Subscribers(words, among) => {
+                (ABOUT_SOME_SUBSCRIBERS, labgob::encode(&(words, among)))
+            }
             Self::Clients(selection, action) => {
                 (ABOUT_CLIENTS, labgob::encode(&(selection, action)))
             }
@@ -59,13 +66,23 @@ impl Question {
 
     pub(super) fn decode(space: u8, payload: &[u8]) -> Option<Self> {
         match space {
-            ABOUT_SUBSCRIBERS => labgob::decode(payload).ok().map(Self::Subscribers),
+            ABOUT_SUBSCRIBERS => {
+                Some(Self::Subscribers(labgob::decode(payload).ok()?, DatabaseSet::ALL))
+            }
+            ABOUT_SOME_SUBSCRIBERS => {
+                let (words, among) = labgob::decode(payload).ok()?;
+                Some(Self::Subscribers(words, among))
+            }
             ABOUT_CLIENTS => {
                 let (selection, action) = labgob::decode(payload).ok()?;
                 Some(Self::Clients(selection, action))
             }
             _ => None,
         }
+    }
+
+    pub(super) fn kills(&self) -> bool {
+        matches!(self, Self::Clients(_, ClientAction::Kill | ClientAction::KillOne))
     }
 
     /// Answers for this server, and kills its selected clients but the asker. Returns `None` if the
@@ -77,7 +94,9 @@ impl Question {
         mut room: usize,
     ) -> Option<Counts> {
         let (selection, action) = match self {
-            Self::Subscribers(words) => return count_subscribers(subscribers, words, room),
+            Self::Subscribers(words, among) => {
+                return count_subscribers(subscribers, *among, words, room);
+            }
             Self::Clients(selection, action) => (selection, *action),
         };
         let mut selected = shared.select_clients(selection);
@@ -99,18 +118,34 @@ impl Question {
     /// Writes the reply to a question about clients, without asking the other servers.
     pub fn answer_alone(&self, shared: &Shared, writer: &mut Writer) {
         let counts = self.answer(&Subscribers::default(), shared, usize::MAX);
-        self.finish(counts.as_ref(), shared, writer);
+        self.finish(counts.as_ref(), 0, shared, writer);
     }
 
-    /// Writes the reply. Only now is the asker killed, if it has asked for that.
-    pub(super) fn finish(&self, counts: Option<&Counts>, shared: &Shared, writer: &mut Writer) {
+    /// Writes the reply, after `silent` servers have given no answer. Only now is the asker
+    /// killed, if it has asked for that.
+    pub(super) fn finish(
+        &self,
+        counts: Option<&Counts>,
+        silent: usize,
+        shared: &Shared,
+        writer: &mut Writer,
+    ) {
         match (self, counts) {
-            (Self::Subscribers(_), None) => writer.error(TOO_MUCH),
-            (Self::Subscribers(words), Some(counts)) => write_subscribers(words, counts, writer),
+            (Self::Subscribers(..), None) => writer.error(TOO_MUCH),
+            (Self::Subscribers(words, _), Some(counts)) => write_subscribers(words, counts, writer),
             (Self::Clients(..), None) => writer.error(TOO_MANY_CLIENTS),
             (Self::Clients(_, ClientAction::List), Some(lines)) => write_clients(lines, writer),
             (Self::Clients(selection, action), Some(counts)) => {
-                match (action, counts.values().sum()) {
+                let count: usize = counts.values().sum();
+                // An id or an address means one client. Any other may be at a silent server.
+                let has_found_all =
+                    count > 0 && (selection.ids.is_some() || selection.address.is_some());
+                match (action, count) {
+                    _ if silent > 0 && !has_found_all => writer.error(&format!(
+                        "UNKNOWN outcome: {count} clients are disconnected, but {silent} of the \
+                         servers didn't answer in time, and may still disconnect theirs: see \
+                         'kvraft status'"
+                    )),
                     (ClientAction::KillOne, 0) => writer.error("ERR No such client"),
                     (ClientAction::KillOne, _) => writer.status("OK"),
                     (_, count) => writer.count(count),
@@ -146,29 +181,37 @@ fn write_subscribers(question: &[Bytes], counts: &Counts, writer: &mut Writer) {
     }
 }
 
-fn count_subscribers(subscribers: &Subscribers, question: &[Bytes], room: usize) -> Option<Counts> {
+fn count_subscribers(
+    subscribers: &Subscribers,
+    among: DatabaseSet,
+    question: &[Bytes],
+    room: usize,
+) -> Option<Counts> {
     let (subcommand, names) = question.split_first()?;
     let pattern = names.first().map_or(&b"*"[..], |it| it);
     match &*subcommand.to_ascii_lowercase() {
-        b"numsub" => count_named(subscribers, TopicKind::Channel, names, room),
-        b"shardnumsub" => count_named(subscribers, TopicKind::ShardChannel, names, room),
+        b"numsub" => count_named(subscribers, among, TopicKind::Channel, names, room),
+        b"shardnumsub" => count_named(subscribers, among, TopicKind::ShardChannel, names, room),
         // It returns the patterns themselves, so that one with subscribers at two servers counts
         // once.
-        b"numpat" => count_matching(subscribers, TopicKind::Pattern, pattern, room),
-        b"shardchannels" => count_matching(subscribers, TopicKind::ShardChannel, pattern, room),
-        _ => count_matching(subscribers, TopicKind::Channel, pattern, room),
+        b"numpat" => count_matching(subscribers, among, TopicKind::Pattern, pattern, room),
+        b"shardchannels" => {
+            count_matching(subscribers, among, TopicKind::ShardChannel, pattern, room)
+        }
+        _ => count_matching(subscribers, among, TopicKind::Channel, pattern, room),
     }
 }
 
 fn count_named(
     subscribers: &Subscribers,
+    among: DatabaseSet,
     kind: TopicKind,
     names: &[Bytes],
     mut room: usize,
 ) -> Option<Counts> {
     let mut counts = Counts::new();
     for name in names {
-        let count = subscribers.count_subscribers(kind, name);
+        let count = subscribers.count_subscribers(kind, name, among);
         if count > 0 {
             room = room.checked_sub(name.len() + NAME_COST)?;
             counts.insert(name.clone(), count);
@@ -179,6 +222,7 @@ fn count_named(
 
 fn count_matching(
     subscribers: &Subscribers,
+    among: DatabaseSet,
     kind: TopicKind,
     pattern: &[u8],
     mut room: usize,
@@ -186,15 +230,16 @@ fn count_matching(
     // Each byte after the first star may be compared with each byte of a name.
     let repeated = after_star(pattern);
     let mut compared = 0;
-    for (name, _) in subscribers.topics(kind) {
+    for name in subscribers.topics(kind) {
         compared += pattern.len() + repeated * name.len() + NAME_COST;
         if compared > MAX_COMPARED {
             return None;
         }
     }
     let mut found = Vec::new();
-    for (name, count) in subscribers.topics(kind) {
-        if matches(pattern, name) {
+    for name in subscribers.topics(kind).filter(|name| matches(pattern, name)) {
+        let count = subscribers.count_subscribers(kind, name, among);
+        if count > 0 {
             room = room.checked_sub(name.len() + NAME_COST)?;
             found.push((name.clone(), count));
         }

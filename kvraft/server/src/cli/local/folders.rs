@@ -152,7 +152,7 @@ mod tests {
             let (data, record) = (data.path().into(), Record { record: None });
             list_to_start(&Local {
                 groups,
-                whole: false,
+                databases: crate::groups::Databases::default(),
                 servers: 3,
                 port,
                 data,

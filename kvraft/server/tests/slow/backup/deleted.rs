@@ -45,7 +45,7 @@ fn a_reply_leaves_the_files_of_whichever_group_has_given_it() {
     for number in [1, 2] {
         expect_soon(machine.port(number), "DEL nothing", "0");
     }
-    succeeds(&machine.join(2, 1), "");
+    succeeds(&machine.split(2, 1), "");
     let mut clients = [machine.client(1), machine.client(1)];
     for (client, key) in clients.iter_mut().zip(["foo", "bar"]) {
         expect_soon(machine.port(1), &format!("SET {key} {SECRET}"), "OK");

@@ -247,7 +247,7 @@ fn groups_are_saved_at_every_moment_of_a_move() {
     let servers = [1, 2].map(start);
     let mut client = machine.client(1);
     connect(machine.port(2));
-    succeeds(&machine.join(2, 1), "slots 8192-16383");
+    succeeds(&machine.split(2, 1), "slots 8192-16383");
     assert_eq!(client.ask("SET bar 1"), "OK");
     for key in MOVED {
         assert_eq!(client.ask(&format!("SETRANGE {key} 599999 x")), "600000");
@@ -298,7 +298,7 @@ fn groups_are_saved_at_every_moment_of_a_move() {
     let folders = [3, 4].map(|number| machine.path(number)).join(" ");
     succeeds(&format!("restore {} {folders}", machine.path("file")), "group 2 restored");
     let servers = [3, 4].map(|number| machine.start_group(number, &[]));
-    succeeds(&machine.join(4, 3), "12182");
+    succeeds(&machine.split(4, 3), "12182");
     let mut client = machine.client(4);
     assert!(wait_for(60, || client.ask("DBSIZE") == "4"));
     assert_eq!([client.ask("GET bar"), client.ask("STRLEN {foo}3")], ["1", "600000"]);

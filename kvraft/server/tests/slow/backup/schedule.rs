@@ -184,7 +184,7 @@ fn a_series_deletes_only_the_backups_of_its_own_store() {
         succeeds(&backup(2), "may be of another store");
     }
     assert_eq!(names_in(&folder).len(), 2);
-    succeeds(&machine.join(3, 1), "");
+    succeeds(&machine.split(3, 1), "");
     succeeds(&backup(3), &format!("{first}: deleted"));
 
     fs::write(format!("{folder}/{CATALOG}"), "{").unwrap();

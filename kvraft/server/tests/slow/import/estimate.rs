@@ -57,7 +57,7 @@ fn each_group_needs_room_for_its_own_keys() {
     for number in [1, 2] {
         expect_soon(machine.port(number), "DEL nothing", "0");
     }
-    succeeds(&machine.join(2, 1), "");
+    succeeds(&machine.split(2, 1), "");
     repeat(&mut redis, 120, "'SET', i, string.rep('x', 10000)");
     fill(&mut redis, "SELECT 1; SETRANGE a 600000 x");
     let line = format!("import {} --cluster {}", machine.address(REDIS), machine.address(1));

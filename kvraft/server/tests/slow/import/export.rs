@@ -85,7 +85,7 @@ fn an_export_says_what_it_leaves_out() {
 fn whole_databases_of_any_group_are_imported_and_exported() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _servers = machine.two_clusters();
-    succeeds(&machine.join(2, 1), "");
+    succeeds(&machine.split(2, 1), "");
     fill(&mut redis, "SET s 0; RPUSH l 0; SELECT 1; RPUSH l 1; SELECT 2; HSET h f 2");
     machine.client(1).expect(&[("SELECT 3", "OK"), ("SET own 3", "OK")]);
     let address = machine.address(REDIS);
