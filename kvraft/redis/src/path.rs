@@ -32,6 +32,8 @@ pub struct Choice {
 pub struct Situation<'a> {
     /// Whether the leader's path is open: the server has a driver, and the database is whole.
     pub has_leader_path: bool,
+    /// Whether only other servers have that path, because this program lacks the feature `types`.
+    pub lacks_types: bool,
     pub has_groups: bool,
     /// Whether this server knows that the cluster uses the level of collections.
     pub is_level_used: &'a dyn Fn() -> bool,
@@ -56,6 +58,9 @@ pub struct Situation<'a> {
 pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>) -> Choice {
     let anywhere = |path| Choice { path, needs_whole_database: false };
     let if_whole = |path| Choice { path, needs_whole_database: true };
+    let makes_offers = situation.lacks_types
+        && (!situation.is_in_transaction
+            || entry.plain.as_ref().is_some_and(|it| it.works_in_multi));
     match entry.route {
         Route::Local => anywhere(Path::Local),
         Route::Hub => if_whole(Path::Local),
@@ -63,6 +68,10 @@ pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>)
         Route::ByScript(_) if entry.name == "script" && is(&arguments[1], "kill") => {
             anywhere(Path::Local)
         }
+        Route::ByLevel(depends_on_type) if makes_offers && depends_on_type(arguments) => {
+            anywhere(Path::Offered)
+        }
+        Route::AllDatabases if makes_offers && !situation.has_groups => anywhere(Path::Offered),
         _ if !situation.has_leader_path => anywhere(Path::Store),
         _ if situation.is_in_transaction && !entry.plain_form().works_in_multi => {
             if_whole(Path::Leader)
@@ -80,5 +89,39 @@ pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>)
             ScriptKind::Unknown if (situation.is_level_used)() => if_whole(Path::Leader),
             ScriptKind::Unknown | ScriptKind::WithoutLua => anywhere(Path::Store),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kvraft_resp::{Parsed, Parser};
+
+    #[test]
+    fn a_program_without_types_lets_the_leader_decide_what_depends_on_a_type() {
+        let situation = Situation {
+            has_leader_path: false,
+            lacks_types: true,
+            has_groups: false,
+            is_level_used: &|| false,
+            is_in_transaction: false,
+            database: 0,
+            scripts: &RefCell::default(),
+        };
+        for (command, expected) in [
+            ("GETDEL a", Path::Offered),
+            ("TYPE a", Path::Offered),
+            ("FLUSHALL", Path::Offered),
+            ("SCAN 0", Path::Store),
+            ("GET a", Path::Store),
+        ] {
+            let mut parser = Parser::default();
+            parser.receive(format!("{command}\r\n").as_bytes());
+            let Ok(Parsed::Command(arguments)) = parser.peek(true, 100) else {
+                panic!("{command}")
+            };
+            let entry = crate::table::find(&arguments[0]).unwrap();
+            assert_eq!(choose(entry, arguments, situation).path, expected, "{command}");
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! A command in two forms, of which the leader chooses one.
 
 use super::calls::{Call, Mode};
-use super::{Command, Response};
+use super::{Command, Response, Store};
 use kvraft_rsm::internal::Envelope;
 use serde::{Deserialize, Serialize};
 
@@ -17,8 +17,7 @@ use serde::{Deserialize, Serialize};
 /// - Any other leader *accepts* the offer: it runs the request on a draft, with the call in place
 ///   of the plain form. The response to the offer is then that of the call.
 ///
-/// A leader of version 0.4.0, or one without an executor, never accepts. With collections, its
-/// plain form can be wrong.
+/// A leader without an executor never accepts. If it has collections, it refuses the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallOffer {
     /// What the leader may run.
@@ -68,5 +67,15 @@ impl CallOffer {
             matches!(inner, Command::Scan { .. } | Command::All(_) | Command::When { .. })
                 && Self::is_in(inner)
         })
+    }
+}
+
+impl Store {
+    /// Returns whether a request has an offer whose plain form can be wrong in this state.
+    pub(super) fn must_accept_offer(&self, request: &Command) -> bool {
+        CallOffer::is_in(request.split_database().1)
+            && self.databases().any(|(number, values)| {
+                values.collections() > 0 || (number != 0 && !values.is_empty())
+            })
     }
 }

@@ -151,7 +151,8 @@ impl Service for Store {
     fn refuses(&self, command: &Command) -> Option<Response> {
         // Only the leader makes these. From a client, they could change anything unchecked.
         let is_forged = command.effects().is_some() || matches!(command, Command::TimeOfDay { .. });
-        let lacks_executor = !self.executor.is_present && command.has_call();
+        let lacks_executor =
+            !self.executor.is_present && (command.has_call() || self.must_accept_offer(command));
         // Each database has the fixed limit, so their sum could exceed a snapshot's.
         let lacks_databases = self.max_data.is_none() && command.level() >= large::LEVEL;
         if is_forged || lacks_executor || lacks_databases {

@@ -55,6 +55,7 @@ impl Connection {
         }
         let situation = Situation {
             has_leader_path: self.has_leader_path(),
+            lacks_types: !cfg!(feature = "types") && !self.shared.is_split(),
             has_groups: self.shared.has_groups(),
             is_level_used: &|| self.has_written_call || self.database != 0 || node.level() >= LEVEL,
             database: self.database,
@@ -171,8 +172,11 @@ impl Routed<'_> {
     ) -> Result<(Call, Answer), String> {
         let mut call = self.call();
         let Some(prepare) = self.entry.prepare else { return Ok((call, Answer::Call(None))) };
-        let engine = engine.expect("only a server with an engine has the leader's path");
-        let answer = prepare(self.arguments, &mut call, shared, engine)?;
+        let answer = match engine {
+            Some(engine) => prepare(self.arguments, &mut call, shared, engine)?,
+            // A program without `types` makes offers, which use nothing of an engine.
+            None => prepare(self.arguments, &mut call, shared, &Engine::default())?,
+        };
         Ok((call, answer))
     }
 }
