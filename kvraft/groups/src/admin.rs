@@ -265,7 +265,7 @@ impl<T: Transport> Admin<T> {
                 }
                 _ => format!(
                     "{server}: no majority of its cluster answered, or a server there has an \
-                     earlier version, or can't write to its data folder"
+                     earlier version, or can't write to its data directory"
                 ),
             };
         }

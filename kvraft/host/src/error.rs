@@ -173,13 +173,13 @@ impl fmt::Display for HostError {
             Self::FolderOfMachine(folder) => write!(
                 f,
                 "{} has the data of a `replicated::Machine`, which this program can't read. Use \
-                 another folder",
+                 another directory",
                 folder.display()
             ),
             Self::FolderOfService(folder) => write!(
                 f,
                 "{} has the data of a `Service` or of the key/value store, which this program \
-                 can't read. Use another folder",
+                 can't read. Use another directory",
                 folder.display()
             ),
             Self::BesideData(found) => write!(

@@ -289,7 +289,7 @@ impl<S: Service> NodeView<'_, S> {
             metric("redis_version", Text, REDIS_VERSION, ""),
             metric("kvraft_version", Text, env!("CARGO_PKG_VERSION"), ""),
             metric("program_level", Gauge, self.service().level(), "Highest level that this program knows."),
-            metric("folder_level", Gauge, self.level(), "Level that a program needs for the data folder."),
+            metric("folder_level", Gauge, self.level(), "Level that a program needs for the data directory."),
             metric("process_id", Text, std::process::id(), ""),
             metric("tcp_port", Text, self.figures.port, ""),
             metric("uptime_in_seconds", Gauge, uptime, "Time since the server has started."),
@@ -371,7 +371,7 @@ impl<S: Service> NodeView<'_, S> {
             metric("last_index", Gauge, raft.last.index.get(), "Last entry in the log."),
             metric("commit_index", Gauge, raft.commit.get(), "Last entry known to be committed."),
             metric("applied_index", Gauge, server.applied().get(), "Last entry applied to the state."),
-            metric("rejoining", Gauge, u64::from(!server.may_vote()), "1 if this server has lost its folder, and can't vote yet."),
+            metric("rejoining", Gauge, u64::from(!server.may_vote()), "1 if this server has lost its directory, and can't vote yet."),
             metric("stopped", Gauge, u64::from(server.has_stopped()), "1 if this server can't read a snapshot, and takes no part any more."),
             metric("removed", Gauge, u64::from(self.figures.is_removed), "1 if the cluster has removed this server."),
             metric("connected_servers", Gauge, connected, "Connections to other servers, also to learners."),
@@ -452,8 +452,8 @@ impl<S: Service> NodeView<'_, S> {
         let backup_age = backup_age.map(|age| metric("backup_age_seconds", Gauge, age, "Time since the last good backup that this server knows of."));
         data.chain([
             metric("log_bytes", Gauge, self.disk.raft_state_bytes(), "Size of the log since the latest snapshot."),
-            metric("disk_bytes", Gauge, disk_bytes, "Size of the data folder."),
-            metric("disk_free_bytes", Gauge, self.disk.free_bytes(), "Free space on the disk of the data folder."),
+            metric("disk_bytes", Gauge, disk_bytes, "Size of the data directory."),
+            metric("disk_free_bytes", Gauge, self.disk.free_bytes(), "Free space on the disk of the data directory."),
             metric("disk_has_room", Gauge, u64::from(*has_room), "0 while the disk is nearly full."),
             metric("disk_hangs", Gauge, u64::from(self.figures.has_hanging_disk), "1 while a sync takes more than two election timeouts."),
             metric("snapshot_index", Gauge, up_to, "Last entry that the saved state covers."),

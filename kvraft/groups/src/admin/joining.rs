@@ -303,7 +303,7 @@ fn check_returning_group(name: &str, own: &Membership, plan: Option<&Plan>) -> R
     if has_slots {
         return Err(format!(
             "{name} isn't in the store, but still has slots. If it has just left, try again. \
-             Otherwise, the store has gone on without these keys: keep its folders if you need \
+             Otherwise, the store has gone on without these keys: keep its directories if you need \
              them, and let a new cluster join"
         ));
     }

@@ -272,7 +272,7 @@ fn the_folders_of_groups_become_a_backup_only_if_they_agree_on_the_slots() {
         let folders: Vec<_> = folders.iter().map(|it| machine.path(it)).collect();
         format!("backup {} --folder {}", machine.path("file"), folders.join(" "))
     };
-    fails(&backup(&["2"]), "no folder is of group 1");
+    fails(&backup(&["2"]), "no directory is of group 1");
     fails(&backup(&["1", "lags"]), "lacks a move");
     succeeds(&backup(&["2", "."]), "are a majority");
     let restore =

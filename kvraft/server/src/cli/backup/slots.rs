@@ -39,7 +39,7 @@ pub fn settle(groups: &[&Membership]) -> Result<Settlement, String> {
     let is_present = |id| groups.iter().any(|it| it.me() == id);
     let mut losses = Vec::new();
     for group in latest.living().filter(|it| !is_present(it.id)) {
-        losses.push(format!("no folder is of group {}", group.number));
+        losses.push(format!("no directory is of group {}", group.number));
     }
     let mut plan = latest.clone();
     plan.groups.retain(|it| is_present(it.id));

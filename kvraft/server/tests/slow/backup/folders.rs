@@ -279,7 +279,7 @@ fn groups_are_saved_at_every_moment_of_a_move() {
         }
     }
     expect_backup(&machine, &format!("{} 2", receivers[0]), 1, &["slots 12182", "--salvage"]);
-    expect_backup(&machine, "2", 1, &["no folder is of group 1", "--salvage"]);
+    expect_backup(&machine, "2", 1, &["no directory is of group 1", "--salvage"]);
     expect_backup(&machine, "1 --salvage", 3, &["group 2", "slots 8192-12181,12183-16383"]);
     assert_eq!(check_groups(&machine), Some(0));
 
