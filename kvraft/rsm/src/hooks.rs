@@ -5,7 +5,6 @@ use super::{ClientId, Service, Stamp};
 
 /// The value of [`Service::HOOKS`]. Begin with [`NONE`](Self::NONE), or with
 /// [`FORWARDED`](Self::FORWARDED) in a service that wraps another one.
-#[expect(clippy::type_complexity, reason = "each type is the signature of its hook")]
 pub struct Hooks<S: Service> {
     // ---- executions --------------------------------------------------------------------------
     /// Returns a level if the leader's driver must run an operation, and log its effects in its
@@ -48,9 +47,9 @@ pub struct Hooks<S: Service> {
     // ---- sessions, members and snapshots -----------------------------------------------------
     /// Returns what to send in place of a reply that can't be decoded.
     pub undecodable_reply: fn() -> Option<S::Reply>,
-    /// Returns a digest of the first operation of a session, and the reply with which
-    /// [`Once`](super::Once) refuses another operation under its number.
-    pub identify: fn(&S::Op) -> Option<(u64, S::Reply)>,
+    /// Describes the first operation of a session, so that the [`Once`](super::Once) directly around
+    /// this service refuses another operation under its number.
+    pub identify: fn(&S::Op) -> Option<Identity<S::Reply>>,
     /// Returns the addresses that the servers must keep, because other clusters know only these.
     pub fixed_addresses: fn(&S) -> Option<&[String]>,
     /// Returns the level of the state, if the service needs to know it. Snapshots are then marked
@@ -59,6 +58,18 @@ pub struct Hooks<S: Service> {
     /// Returns why the last part that the service has made is of no use. The server then gives the
     /// snapshot up, and keeps its log.
     pub save_error: fn(&S) -> Option<&str>,
+}
+
+/// What tells an operation from others.
+pub struct Identity<R> {
+    /// Is the same in all versions.
+    pub digest: u64,
+    /// Is stored with the digest. Version 0.8.0 ignores it, and stores the refusal in its place.
+    pub details: R,
+    /// Returns whether two details certainly belong to different operations.
+    pub are_different: fn(&R, &R) -> bool,
+    /// The reply to another operation.
+    pub refusal: R,
 }
 
 /// What a leader knows when it decides whether an operation needs an execution.
@@ -133,10 +144,7 @@ impl<W: Wrapper> Hooks<W> {
         disturbs: |op, claim| (W::Inner::HOOKS.disturbs)(W::inner_op(op), claim),
         sender: |op| (W::Inner::HOOKS.sender)(W::inner_op(op)),
         undecodable_reply: || (W::Inner::HOOKS.undecodable_reply)().map(W::outer_reply),
-        identify: |op| {
-            let (digest, refusal) = (W::Inner::HOOKS.identify)(W::inner_op(op))?;
-            Some((digest, W::outer_reply(refusal)))
-        },
+        identify: |_| None,
         fixed_addresses: |it| (W::Inner::HOOKS.fixed_addresses)(it.inner()),
         state_level: |it| (W::Inner::HOOKS.state_level)(it.inner_mut()),
         save_error: |it| (W::Inner::HOOKS.save_error)(it.inner()),

@@ -31,7 +31,7 @@ pub use super::change::{
 pub use super::checks::{check_state, check_value, panic_text};
 pub use super::envelope::Envelope;
 pub use super::executions::{Execution, ExecutionResults};
-pub use super::hooks::{Hooks, Situation, Wrapper};
+pub use super::hooks::{Hooks, Identity, Situation, Wrapper};
 pub use super::message::operation_in;
 pub use super::offline::{OfflineReplica, OfflineState};
 pub use super::server::{CatchUp, CatchUpStage};

@@ -26,7 +26,7 @@
 
 mod memory;
 
-use super::hooks::{Hooks, Wrapper};
+use super::hooks::{Hooks, Identity, Wrapper};
 use super::{ClientId, NoAnswer, Outcome, Seq, Service, Sessions, Stamp};
 use memory::Memory;
 use serde::{Deserialize, Serialize};
@@ -237,15 +237,15 @@ impl<S: Service> Once<S> {
         }
         let answer = self.memory.answer(session, op.seq)?;
         if answer.is_ok()
-            && let Some((digest, refusal)) = Self::identify_first(op)
-            && self.memory.has_other_digest(op.session.client, digest)
+            && let Some(identity) = Self::identify_first(op)
+            && self.memory.has_other_identity(op.session.client, &identity)
         {
-            return Some(Ok(refusal));
+            return Some(Ok(identity.refusal));
         }
         Some(answer)
     }
 
-    fn identify_first(op: &OnceOp<S::Op>) -> Option<(u64, S::Reply)> {
+    fn identify_first(op: &OnceOp<S::Op>) -> Option<Identity<S::Reply>> {
         if op.seq == Seq::new(1) { (S::HOOKS.identify)(&op.op) } else { None }
     }
 
@@ -290,8 +290,8 @@ impl<S: Service> Service for Once<S> {
                     let (client, result) = (op.session.client, reply.clone());
                     let limits = (self.min_sessions, self.min_results);
                     self.memory.remember(client, op.seq, result, limits);
-                    if let Some((digest, filler)) = Self::identify_first(op) {
-                        self.memory.remember_digest(client, digest, filler);
+                    if let Some(Identity { digest, details, .. }) = Self::identify_first(op) {
+                        self.memory.remember_digest(client, digest, details);
                     }
                 }
                 Outcome::Done(Ok(reply))

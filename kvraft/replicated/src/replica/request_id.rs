@@ -1,11 +1,16 @@
 //! The names of calls that can be repeated.
 
+use super::machine::Machine;
+use super::ops::{Op, Reply, decode_op};
+use crate::state::digest;
 use kvraft_rsm::SessionId;
+use kvraft_rsm::internal::Identity;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::str::FromStr;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Names one operation, so that it is [done once](crate::Replica::call_once), however often and
 /// wherever it is called.
@@ -25,6 +30,28 @@ pub struct RequestId(pub(crate) SessionId);
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct ParseRequestIdError;
+
+/// Describes an operation, so that no other one gets its reply.
+///
+/// The digest ignores the order of all sequences. So the details have a half each of the exact
+/// digest, and of a hash of the bytes. Equal bytes are the same operation even if its type hides a
+/// hash set, which each decoding puts into another order.
+pub(super) fn identify<M: Machine>(op: &Op) -> Option<Identity<Reply>> {
+    const LOW: u64 = u32::MAX as u64;
+    let bytes = op.of_machine()?;
+    let op = decode_op::<M>(bytes).ok()?;
+    Some(Identity {
+        digest: digest::of(&op).ok()?,
+        details: Reply::Index((digest::exact_of(&op).ok()? & !LOW) | (xxh3_64(bytes) & LOW)),
+        are_different: |one, other| match (one, other) {
+            (Reply::Index(one), Reply::Index(other)) => {
+                (one ^ other) & LOW != 0 && (one ^ other) & !LOW != 0
+            }
+            _ => false,
+        },
+        refusal: Reply::REUSED_ID,
+    })
+}
 
 impl Hash for RequestId {
     fn hash<H: Hasher>(&self, state: &mut H) {

@@ -8,8 +8,8 @@ use super::cursors::Cursors;
 use super::digests::OwnDigests;
 use super::machine::{At, Machine};
 use super::ops::{Op, Reply, decode_op};
+use super::request_id::identify;
 use crate::state::check::reload;
-use crate::state::digest;
 use crate::state::frozen::Garbage;
 use kvraft_rsm::internal::Hooks;
 use kvraft_rsm::{ClusterClock, Outcome, Service, Sessions, Stamp};
@@ -202,10 +202,7 @@ impl<M: Machine> Service for MachineService<M> {
     type Reply = Reply;
 
     const HOOKS: Hooks<Self> = Hooks {
-        identify: |op| {
-            let op = decode_op::<M>(op.of_machine()?).ok()?;
-            Some((digest::of(&op).ok()?, Reply::REUSED_ID))
-        },
+        identify: identify::<M>,
         state_level: |service| Some(&mut service.position.level),
         save_error: |service| service.snapshots.error(),
         ..Hooks::NONE

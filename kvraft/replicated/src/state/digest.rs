@@ -7,10 +7,13 @@
 //!   elements, and a struct of empty fields. An empty field doesn't count.
 //! - The width of a number and the names of types don't count, and `Some(x)` is `x` unless that is
 //!   empty. A [`Table`](crate::Table) has the digest of a map.
+//!
+//! An [exact](exact_of) digest ignores less.
 
 use super::cbor::{Error, Result, STATE_DEPTH, too_deep};
 use super::handover::{self, TABLE};
 use serde::{Deserialize, Serialize, Serializer, ser};
+use std::any::type_name;
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -26,6 +29,7 @@ const SEQUENCE: u64 = 6;
 const TUPLE: u64 = 7;
 const MAP: u64 = 8;
 const TRUE: u64 = 9;
+const UNIT: u64 = 10;
 
 /// What a value costs beside its bytes, in bytes that could be hashed in the same time.
 const COST_PER_VALUE: usize = 16;
@@ -52,6 +56,21 @@ pub struct StateDigest {
 
 pub fn of(value: &impl Serialize) -> Result<u64> {
     value.serialize(&mut Digester::new(Budget::UNLIMITED))
+}
+
+/// Returns a digest in which only `None` is empty, and the order of a sequence counts unless it is
+/// a hash set.
+pub fn exact_of(value: &impl Serialize) -> Result<u64> {
+    value.serialize(&mut Digester { is_exact: true, ..Digester::new(Budget::UNLIMITED) })
+}
+
+/// Returns whether a collection or an iterator has the arbitrary order of a hash table. Serde
+/// itself can't tell a `HashSet` from a `Vec`.
+fn is_hashed<T>() -> bool {
+    let name = type_name::<T>();
+    let outer = name.split('<').next().unwrap_or_default();
+    let source = if outer.starts_with("core::iter::") { name } else { outer };
+    source.contains("hash") || source.contains("Hash")
 }
 
 pub fn of_state(state: &impl Serialize, budget: Budget) -> Result<StateDigest> {
@@ -112,6 +131,7 @@ struct Digester {
     has_tables: bool,
     /// Whether the budget was too small for a table.
     is_incomplete: bool,
+    is_exact: bool,
 }
 
 impl Digester {
@@ -123,23 +143,29 @@ impl Digester {
             shapes: None,
             has_tables: false,
             is_incomplete: false,
+            is_exact: false,
         }
     }
 
     fn bytes(&mut self, kind: u64, bytes: &[u8]) -> u64 {
         self.cost += COST_PER_VALUE + bytes.len();
-        if bytes.is_empty() { EMPTY } else { xxh3_64_with_seed(bytes, kind) }
+        if bytes.is_empty() && !self.is_exact { EMPTY } else { xxh3_64_with_seed(bytes, kind) }
     }
 
     fn number(&mut self, kind: u64, bits: u128) -> u64 {
         self.cost += COST_PER_VALUE;
-        if bits == 0 { EMPTY } else { xxh3_64_with_seed(&bits.to_le_bytes(), kind) }
+        if bits == 0 && !self.is_exact {
+            EMPTY
+        } else {
+            xxh3_64_with_seed(&bits.to_le_bytes(), kind)
+        }
     }
 
     fn open(&mut self, kind: Kind, variant: Option<&str>) -> Result<Contents<'_>> {
         self.depth_left = self.depth_left.checked_sub(1).ok_or_else(too_deep)?;
         let variant = variant.map(|name| self.bytes(TEXT, name.as_bytes()));
-        Ok(Contents { digester: self, kind, variant, sum: EMPTY, key: EMPTY, name: "", fields: 0 })
+        let sum = if self.is_exact { UNIT } else { EMPTY };
+        Ok(Contents { digester: self, kind, variant, sum, key: EMPTY, name: "", fields: 0 })
     }
 }
 
@@ -194,14 +220,15 @@ impl<'a> Serializer for &'a mut Digester {
         Ok(self.bytes(BYTES, value))
     }
     fn serialize_none(self) -> Result<u64> {
-        self.serialize_unit()
+        self.cost += COST_PER_VALUE;
+        Ok(EMPTY)
     }
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64> {
         let digest = value.serialize(self)?;
         Ok(if digest == EMPTY { SOME } else { digest })
     }
     fn serialize_unit(self) -> Result<u64> {
-        Ok(self.number(NUMBER, 0))
+        Ok(self.number(UNIT, 0))
     }
     fn serialize_unit_struct(self, _: &str) -> Result<u64> {
         self.serialize_unit()
@@ -210,7 +237,7 @@ impl<'a> Serializer for &'a mut Digester {
         self.serialize_str(name)
     }
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result<u64> {
-        let table = if name == TABLE { handover::take(value) } else { None };
+        let table = if name == TABLE && !self.is_exact { handover::take(value) } else { None };
         let Some(table) = table else { return value.serialize(self) };
         self.has_tables = true;
         let sum = table.sum_of_rows(&mut self.budget)?;
@@ -229,7 +256,16 @@ impl<'a> Serializer for &'a mut Digester {
         Ok(contents.close())
     }
     fn serialize_seq(self, _: Option<usize>) -> Result<Contents<'a>> {
-        self.open(Kind::Sequence, None)
+        let kind = if self.is_exact { Kind::Tuple } else { Kind::Sequence };
+        self.open(kind, None)
+    }
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, elements: I) -> Result<u64> {
+        let kind = if self.is_exact && !is_hashed::<I>() { Kind::Tuple } else { Kind::Sequence };
+        let mut contents = self.open(kind, None)?;
+        for element in elements {
+            contents.element(&element)?;
+        }
+        Ok(contents.close())
     }
     fn serialize_tuple(self, _: usize) -> Result<Contents<'a>> {
         self.open(Kind::Tuple, None)
@@ -359,7 +395,7 @@ macro_rules! fields {
             }
 
             fn skip_field(&mut self, name: &'static str) -> Result {
-                ser::$trait::serialize_field(self, name, &())
+                ser::$trait::serialize_field(self, name, &None::<()>)
             }
 
             fn end(self) -> Result<u64> {

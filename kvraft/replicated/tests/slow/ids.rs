@@ -1,8 +1,9 @@
 //! What the guide says about indexes and request ids.
 
 use crate::cluster::{Cluster, get};
-use crate::flags::{Content, Flags, Op};
+use crate::flags::{Flags, Op};
 use replicated::{Error, Replica};
+use serde_json::json;
 
 fn token_and_index(server: &Replica<Flags>) -> (u64, u64) {
     let leader = get(server.wait_for_leadership());
@@ -39,14 +40,19 @@ fn a_restore_can_be_repeated_until_a_server_has_used_its_folder() {
 }
 
 #[test]
-fn the_order_of_a_byte_string_counts_for_a_request_id_but_not_that_of_a_list() {
+fn a_request_id_is_refused_for_another_order_or_another_empty_value() {
     let cluster = Cluster::new(1);
     let server = cluster.start(1);
-    let reuse_id = |op: fn(Vec<u8>) -> Op| {
+    let set = |value| Op::Set(String::new(), value);
+    for (first, second) in [
+        (json!([1, 9]), json!([9, 1])),
+        (json!({ "a": ["x", "y"] }), json!({ "a": ["y", "x"] })),
+        (json!(0), json!(false)),
+        (json!(null), json!([])),
+    ] {
         let id = get(server.request_id());
-        get(server.call_once(id, op(vec![254, 255])));
-        server.call_once(id, op(vec![255, 254])).wait().err()
-    };
-    assert_eq!(reuse_id(|it| Op::WithContent(Content::Bytes(it.into()))), Some(Error::ReusedId));
-    assert_eq!(reuse_id(|it| Op::Set(String::new(), it.into())), None);
+        let reply = get(server.call_once(id, set(first.clone())));
+        assert_eq!(server.call_once(id, set(second)).wait(), Err(Error::ReusedId));
+        assert_eq!(get(server.call_once(id, set(first))), reply);
+    }
 }

@@ -1,6 +1,7 @@
 //! The recent sessions and their results. The parent module has the rules.
 
 use super::SessionId;
+use crate::hooks::Identity;
 use crate::{ClientId, NoAnswer, Seq};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -94,16 +95,18 @@ impl<T: Clone + Serialize> Memory<T> {
     /// It stands among the results, as that of a session which doesn't exist. So version 0.4.0 can
     /// read the snapshot. Replicas needn't agree on digests, because no result decides whether an
     /// operation is done.
-    pub fn remember_digest(&mut self, client: ClientId, digest: u64, filler: T) {
+    pub fn remember_digest(&mut self, client: ClientId, digest: u64, details: T) {
         let entry = self.results.newer.entry(ClientId::new(!client.get()));
-        entry.or_insert((Seq::new(digest | IS_DIGEST), filler));
+        entry.or_insert((Seq::new(digest | IS_DIGEST), details));
     }
 
     /// Returns whether a session is known to have begun with another operation.
-    pub fn has_other_digest(&self, client: ClientId, digest: u64) -> bool {
+    pub fn has_other_identity(&self, client: ClientId, identity: &Identity<T>) -> bool {
         let stored = self.results.get(ClientId::new(!client.get()));
-        stored.is_some_and(|(it, _)| {
-            *it >= Seq::new(IS_DIGEST) && *it != Seq::new(digest | IS_DIGEST)
+        stored.is_some_and(|(digest, details)| {
+            let is_other = *digest != Seq::new(identity.digest | IS_DIGEST)
+                || (identity.are_different)(details, &identity.details);
+            *digest >= Seq::new(IS_DIGEST) && is_other
         })
     }
 

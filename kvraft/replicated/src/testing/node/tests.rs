@@ -191,3 +191,11 @@ fn a_leader_in_the_minority_sends_nothing_more() {
     let leaders = [wrong, second, third].map(|id| world.node(id).unwrap().status().leading_term);
     assert!(matches!(leaders, [None, Some(_), None] | [None, None, Some(_)]), "{leaders:?}");
 }
+
+#[test]
+fn an_id_that_version_0_8_0_has_stored_takes_its_retry() {
+    let op = Op::of::<Alarm>(&7, None).unwrap();
+    let identity = (MachineService::<Alarm>::HOOKS.identify)(&op).unwrap();
+    assert_eq!(identity.digest, crate::state::digest::of(&7).unwrap());
+    assert!(!(identity.are_different)(&Reply::REUSED_ID, &identity.details));
+}
