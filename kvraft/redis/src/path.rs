@@ -29,6 +29,7 @@ pub struct Choice {
 
 /// What the path depends on, beside the command.
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "these facts are independent")]
 pub struct Situation<'a> {
     /// Whether the leader's path is open: the server has a driver, and the database is whole.
     pub has_leader_path: bool,
