@@ -66,8 +66,8 @@ pub struct Databases {
     #[arg(long, conflicts_with = "whole")]
     split: bool,
     /// Give each database its own pub/sub channels, and let FLUSHALL clear one after the other
-    #[arg(long)]
-    independent_databases: bool,
+    #[arg(long = "independent-databases")]
+    independent: bool,
 }
 
 impl Databases {
@@ -79,7 +79,7 @@ impl Databases {
         if self.split {
             options = options.split();
         }
-        if self.independent_databases {
+        if self.independent {
             options = options.independent_databases();
         }
         options
