@@ -20,9 +20,9 @@
 //! starts. In return, a new write is sometimes refused: if [`MIN_SESSIONS`] other sessions have
 //! written since its session began, or if its gateway's replica is that far behind.
 //!
-//! A result can have data that the state no longer has, as that of a pop does. So when a gateway has
-//! its result, it lets the replicas [forget](Once::forget) it. They needn't agree on that, because
-//! no result decides whether an operation is done. Version 0.8.0 takes the entry for a repetition.
+//! A result can have data that the state no longer has, as that of a pop does. So when a gateway
+//! has its result, it lets the replicas forget it. They needn't agree on that, because no result
+//! decides whether an operation is done. Version 0.8.0 takes the entry for a repetition.
 
 mod memory;
 
@@ -188,7 +188,7 @@ impl<S: Service> Once<S> {
     /// Returns whether an operation is one that [`forget`](Self::forget) returns.
     #[doc(hidden)]
     pub fn is_forget(op: &OnceOp<S::Op>) -> bool {
-        op.session.since == FORGETS && S::is_idempotent(&op.op)
+        op.session.since == FORGETS && op.session != SessionId::OWN && S::is_idempotent(&op.op)
     }
 
     /// Returns whether a result is more than a status or a small count.
@@ -343,7 +343,8 @@ impl<S: Service> Service for Once<S> {
     }
 
     fn needs(op: &Self::Op) -> u16 {
-        S::needs(&op.op)
+        // The service never gets that tick, so it must not raise the level of the cluster.
+        if Self::is_forget(op) { 0 } else { S::needs(&op.op) }
     }
 
     fn without_room(&self, op: &Self::Op) -> Option<Self::Reply> {

@@ -33,7 +33,9 @@ impl Cluster {
             ..Config::default()
         };
         config.raft.snapshot_tail = 1_000;
-        SERVERS.iter().for_each(|_| add(&mut world, &SERVERS, config.clone()));
+        for _ in SERVERS {
+            add(&mut world, &SERVERS, config.clone());
+        }
         let frontends = SERVERS.map(|_| {
             let (shared, figures) = (Shared::new(None, 0), Figures::new(0, Published::default()));
             let mut frontend = GatewayFrontend::new(move || Connection::new(&shared), figures);
@@ -144,6 +146,16 @@ fn a_busy_cluster_erases_on_request_or_after_a_minute() {
     assert_eq!(cluster.with_secret(), SERVERS[1..]);
     write_for(&mut cluster, 60);
     assert_eq!(cluster.with_secret(), []);
+}
+
+#[test]
+fn forgetting_a_reply_raises_no_level() {
+    let mut cluster = Cluster::start();
+    cluster.ask(SERVERS[0], "INCRBY a 123456789");
+    let end = cluster.world.disk(SERVERS[0]).log().end;
+    cluster.run(5_000);
+    let disk = cluster.world.disk(SERVERS[0]);
+    assert_eq!((disk.log().end, disk.level()), (end + 1, 0));
 }
 
 #[test]
