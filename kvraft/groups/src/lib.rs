@@ -403,7 +403,8 @@ impl Member {
         self.view.contacts.suspects.extend(gateway.leader().is_none().then_some(me));
         self.detector.advance(cx.now, &mut self.view, &mut self.rpcs);
         while let Some(ended) = self.rpcs.next_finished() {
-            let Ended { id, caller, group, outcome, deadline, was_sent, write } = ended;
+            self.router.note_result(cx.now, &ended);
+            let Ended { id, caller, group, outcome, deadline, was_sent, .. } = ended;
             if matches!(outcome, Outcome::Done(_)) {
                 self.detector.on_answer(group, &mut self.rpcs);
                 if matches!(caller, Caller::Check) {
@@ -418,7 +419,6 @@ impl Member {
                 }
                 Caller::Client(session) => {
                     self.router.extend(session, deadline);
-                    self.router.note_result(cx.now, session, group, write, &outcome);
                     self.router.on_outcome(cx, &mut self.view, (session, id), outcome);
                 }
                 Caller::Mover(lane) => self.mover.on_outcome(cx, lane, outcome),

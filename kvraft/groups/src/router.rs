@@ -10,7 +10,7 @@
 use super::delivered::Delivered;
 use super::encodings::Outcome;
 use super::failure_detector::FailureDetector;
-use super::rpcs::{Caller, Rpcs, deadline, put_off};
+use super::rpcs::{Caller, Ended, Rpcs, deadline, put_off};
 use super::view::View;
 use kvraft_rsm::internal::Envelope;
 use kvraft_rsm::{self as rsm, ClientId, Finished, NoAnswer, Once, OnceOp, Seq, SessionId};
@@ -218,19 +218,13 @@ impl Router {
     }
 
     /// Notes the result of a write, unless a client can ask for it again in a session of its own.
-    pub fn note_result(
-        &mut self,
-        now: Instant,
-        session: usize,
-        group: GroupId,
-        write: Option<(ClientId, Seq)>,
-        outcome: &Outcome,
-    ) {
-        if let (Some((client, seq)), Outcome::Done(response)) = (write, outcome)
+    pub fn note_result(&mut self, now: Instant, ended: &Ended) {
+        let Ended { caller, group, outcome, write, .. } = ended;
+        if let (Caller::Client(session), Some((client, seq))) = (*caller, *write)
             && client.get() == self.first_id.wrapping_add(session as u64)
-            && Once::<Store>::can_have_data(response)
+            && matches!(outcome, Outcome::Done(it) if Once::<Store>::can_have_data(it))
         {
-            self.delivered.add(now, group, client, seq);
+            self.delivered.add(now, *group, client, seq);
         }
     }
 

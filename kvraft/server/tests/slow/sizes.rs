@@ -55,7 +55,8 @@ fn values_of_64_mib_survive_a_restart_and_a_backup() {
 
     servers.into_iter().for_each(stop);
     let backup = machine.path("backup");
-    succeeds(&format!("backup {backup} --folder {}", machine.path(follower)), "");
+    let folders = [follower, follower % 3 + 1].map(|number| machine.path(number)).join(" ");
+    succeeds(&format!("backup {backup} --folder {folders}"), "");
     succeeds(&format!("restore {backup} {}", machine.path(4)), "");
     let restored = machine.start_alone(4, &[]);
     expect_soon(machine.port(4), "EXISTS string", "1");
@@ -82,7 +83,7 @@ fn a_string_grows_beyond_8_mib_and_only_then_raises_the_level() {
             assert!(answer.parse::<usize>().is_ok(), "{answer}");
         }
     }
-    assert_eq!(clients[0].figure("folder_level"), 4);
+    assert_eq!(clients[0].figure("folder_level"), 5);
     clients[0].check_pipeline(
         "WATCH log => OK
          APPEND log y => 12582913

@@ -239,8 +239,8 @@ fn idle_readers_in_a_group_write_nothing() {
         reader.send(&read);
     }
     assert!(wait_for(120, || client.figure("blocked_clients") == 100));
-    let before = client.figure("applied_index");
-    assert!(!wait_for(3, || client.figure("applied_index") != before));
+    let before = client.figure("master_repl_offset");
+    assert!(!wait_for(3, || client.figure("master_repl_offset") != before));
     stop(server);
 }
 

@@ -83,6 +83,16 @@ fn expect_backup(machine: &Machine, arguments: &str, status: i32, parts: &[&str]
     assert!(!text.contains("rejoin"), "{text}");
 }
 
+/// Repeats a setup until no idle server has saved a snapshot in it, as it does on a slow host.
+fn without_snapshots(setup: impl Fn() -> Machine) -> Machine {
+    let has_snapshot = |machine: &Machine, number| {
+        let mut files = fs::read_dir(machine.path(number)).into_iter().flatten().flatten();
+        files.any(|it| it.file_name().to_string_lossy().starts_with("snapshot-"))
+    };
+    let mut machines = (0..20).map(|_| setup());
+    machines.find(|it| !(1..=3).any(|number| has_snapshot(it, number))).expect("a run without")
+}
+
 #[test]
 fn a_backup_changes_no_byte_name_or_time() {
     let (machine, _, server) = start_new(&["--log-limit", "65536"]);
@@ -121,12 +131,15 @@ fn a_backup_changes_no_byte_name_or_time() {
 #[cfg(feature = "types")]
 #[test]
 fn the_writes_before_the_damage_are_saved_on_request() {
-    let (machine, _, server) = start_new(&["--log-limit", "1MiB"]);
-    let mut client = machine.client(1);
-    for number in 1..=20 {
-        assert_eq!(client.ask(&format!("RPUSH list value-{number:02}")), number.to_string());
-    }
-    drop(KillOnDrop(server));
+    let machine = without_snapshots(|| {
+        let (machine, _, server) = start_new(&["--log-limit", "1MiB"]);
+        let mut client = machine.client(1);
+        for number in 1..=20 {
+            assert_eq!(client.ask(&format!("RPUSH list value-{number:02}")), number.to_string());
+        }
+        drop(KillOnDrop(server));
+        machine
+    });
     let [good, bad] = ["1", "bad"].map(|name| PathBuf::from(machine.path(name)));
     copy_folder(&good, &bad);
     spoil(&bad, "value-17");
@@ -160,7 +173,7 @@ fn cluster_with_a_stale_server() -> Machine {
 
 #[test]
 fn a_directory_counts_for_a_majority_only_if_its_end_is_proven() {
-    let machine = cluster_with_a_stale_server();
+    let machine = without_snapshots(cluster_with_a_stale_server);
     let [good, bad] = ["1", "bad"].map(|name| PathBuf::from(machine.path(name)));
     let bytes = fs::read(good.join("segment-00000001")).unwrap();
     let inside = bytes.windows(7).position(|it| it == b"value-3").unwrap();
@@ -171,8 +184,8 @@ fn a_directory_counts_for_a_majority_only_if_its_end_is_proven() {
         (inside, true, 1, [damage, "--salvage"]),
         (between, false, 1, [damage, "--salvage"]),
         // A crash leaves the same files if the segment was full.
-        (between, true, 0, [unproven, "no majority"]),
-        (bytes.len(), false, 0, [unproven, "no majority"]),
+        (between, true, 1, [unproven, "no majority"]),
+        (bytes.len(), false, 1, [unproven, "no majority"]),
     ] {
         copy_folder(&good, &bad);
         fs::write(bad.join("segment-00000001"), &bytes[..length]).unwrap();
@@ -183,11 +196,13 @@ fn a_directory_counts_for_a_majority_only_if_its_end_is_proven() {
         expect_backup(&machine, "bad 3", status, &parts);
         expect_backup(&machine, "bad 2 3", 0, &["are a majority"]);
     }
+    expect_backup(&machine, "3", 1, &["no majority", "--salvage"]);
+    expect_backup(&machine, "3 --salvage", 3, &["may be missing"]);
 }
 
 #[test]
 fn a_later_directory_without_the_name_of_its_cluster_is_a_loss() {
-    let machine = cluster_with_a_stale_server();
+    let machine = without_snapshots(cluster_with_a_stale_server);
     fs::write(machine.path(1) + "/cluster", "noise").unwrap();
     expect_backup(&machine, "1 3", 1, &["1/cluster is damaged", "name it alone", "--salvage"]);
     expect_backup(&machine, "1 3 --salvage", 3, &["3 has an earlier log"]);
@@ -292,6 +307,8 @@ fn groups_are_saved_at_every_moment_of_a_move() {
     fs::remove_file(unnamed.join("cluster")).unwrap();
     let named = format!("{} stale unnamed", receivers[0]);
     expect_backup(&machine, &named, 1, &["group 2: stale has an earlier log"]);
+    let named = format!("{} stale", receivers[0]);
+    expect_backup(&machine, &named, 1, &["group 2: these data directories are no majority"]);
 
     // The receiver has the first parcel. The restored store finishes the move.
     expect_backup(&machine, &on_its_way.unwrap(), 0, &["are a majority"]);
