@@ -188,7 +188,10 @@ fn pushes_per_second(groups: usize, clients: usize) -> f64 {
         .with("groups", groups.into())
         .with("joined", groups.into())
         .with("changes", if groups > 1 { moves.collect() } else { Value::Array(Vec::new()) });
-    case = case.at(5_000, 0, "SADD s 1");
+    // Before its first call, a follower asks its leader for its level.
+    for server in 0..3 * groups {
+        case = case.at(8_000, server, &format!("SELECT {}|SADD s 1", server / 3));
+    }
     for client in 0..clients {
         let (database, server) = (client % groups, 1 + client / groups % 2);
         let commands = format!("SELECT {database}|{}", "RPUSH q a|".repeat(PUSHES));
