@@ -447,8 +447,8 @@ impl Table for Values {
         &self.deadlines.clock
     }
 
-    fn adds_exactly(&self) -> bool {
-        self.adds_exactly
+    fn add_floats(&self, a: &[u8], b: &[u8]) -> Result<String, Failure> {
+        if self.adds_exactly { numbers::add_decimals(a, b) } else { numbers::add_floats(a, b) }
     }
 
     #[inline]

@@ -183,11 +183,11 @@ pub struct Limits {
 #[serde(deny_unknown_fields)]
 pub struct WrongClock {
     /// Its place in the group.
-    pub server: usize,
+    pub server: u16,
     /// Negative if it is behind.
-    pub ahead_ms: i64,
+    pub ahead_ms: i32,
     /// When it is set wrong, counted from the boot of the servers.
-    pub from_ms: u64,
+    pub from_ms: u32,
 }
 
 /// The `--database-limit` of one database.

@@ -44,39 +44,7 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
     let rng = &mut Rng::stream(seed, [3, 0, 0]);
     let groups = pick(rng, &[1, 1, 1, 2, 2, 2, 3]);
     let is_quiet = rng.chance(1, 5);
-    let fast = Duration::from_micros(100)..Duration::from_millis(1);
-    let mut case = Case {
-        failure: Vec::new(),
-        seed,
-        has_types: kind != Kind::Strings,
-        groups,
-        joined: if is_quiet || rng.chance(2, 3) { groups } else { groups.max(2) - 1 },
-        servers: pick(rng, &[1, 3, 3]),
-        limits: Limits {
-            max_data: rng.chance(1, 3).then(|| rng.between(130..420) as usize),
-            max_input: rng.chance(1, 8).then(|| pick(rng, &[0, 50_000])),
-            log_limit: rng.chance(1, 2).then(|| 2_048 << rng.below(5)),
-            sessions: rng.chance(1, 8).then(|| rng.between(1..5) as usize),
-            ..Limits::default()
-        },
-        network: if rng.chance(1, 2) {
-            Network::reliable()
-        } else {
-            Network { delay: fast, ..Network::reliable() }
-        },
-        streams: Streams { cuts: pick(rng, &[0, 300, 800]), stalls: 0, breaks: 0 },
-        fault_phase_ms: pick(rng, &[300, 1_000, 2_000, 6_000]),
-        faults: Plan::default(),
-        changes: Vec::new(),
-        restores_ms: Vec::new(),
-        clients: Vec::new(),
-        databases: Vec::new(),
-        layout: Layout::Strings,
-        has_one_channel_database: false,
-        clerk_timeouts_ms: Vec::new(),
-        clerks: ClerkOptions::default(),
-        planted: None,
-    };
+    let mut case = without_events(rng, seed, kind, groups, is_quiet);
     match kind {
         Kind::Strings => {}
         Kind::Clerks => return clerks::draw(rng, seed),
@@ -110,11 +78,47 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
     }
     if seed % LARGE_EVERY == LARGE_EVERY - 1 {
         large::fill(rng, &mut case, seed / LARGE_EVERY);
-        case.limits.lacks_types = true;
     } else {
         case.clients = clients(rng, &case, if has_stragglers { 3 } else { 1 + seed % 4 });
     }
     case
+}
+
+/// Returns a store that has no clients and no faults yet.
+fn without_events(rng: &mut Rng, seed: u64, kind: Kind, groups: u16, is_quiet: bool) -> Case {
+    let fast = Duration::from_micros(100)..Duration::from_millis(1);
+    Case {
+        failure: Vec::new(),
+        seed,
+        has_types: kind != Kind::Strings,
+        groups,
+        joined: if is_quiet || rng.chance(2, 3) { groups } else { groups.max(2) - 1 },
+        servers: pick(rng, &[1, 3, 3]),
+        limits: Limits {
+            max_data: rng.chance(1, 3).then(|| rng.between(130..420) as usize),
+            max_input: rng.chance(1, 8).then(|| pick(rng, &[0, 50_000])),
+            log_limit: rng.chance(1, 2).then(|| 2_048 << rng.below(5)),
+            sessions: rng.chance(1, 8).then(|| rng.between(1..5) as usize),
+            ..Limits::default()
+        },
+        network: if rng.chance(1, 2) {
+            Network::reliable()
+        } else {
+            Network { delay: fast, ..Network::reliable() }
+        },
+        streams: Streams { cuts: pick(rng, &[0, 300, 800]), stalls: 0, breaks: 0 },
+        fault_phase_ms: pick(rng, &[300, 1_000, 2_000, 6_000]),
+        faults: Plan::default(),
+        changes: Vec::new(),
+        restores_ms: Vec::new(),
+        clients: Vec::new(),
+        databases: Vec::new(),
+        layout: Layout::Strings,
+        has_one_channel_database: false,
+        clerk_timeouts_ms: Vec::new(),
+        clerks: ClerkOptions::default(),
+        planted: None,
+    }
 }
 
 fn with_types(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {

@@ -1,6 +1,6 @@
 //! Finds the time of day that the clocks of a majority confirm, and logs it.
 //!
-//! The leader keeps asking all servers for their clocks, itself too. With the answers, it provides
+//! The leader keeps asking the other servers for their clocks. With the answers, it provides
 //! the [`TimeOfDay`] that the store's `calendar.rs` needs after an outage. It also tells each server
 //! by how much its clock is wrong, because servers answer some commands with their own clocks, such
 //! as `EXPIRETIME` in a split database.
@@ -69,6 +69,9 @@ struct Leader {
     term: Term,
     began: Instant,
     answers: BTreeMap<NodeId, Reading>,
+    /// When the step began in which the leader has read its own clock, and that time. Only a later
+    /// step shows how long that took: the process may have been frozen.
+    own_answer: Option<(Instant, Duration)>,
     logged: Option<Reading>,
     /// When to ask again. `None` while a single server has no use for the time.
     ask_at: Option<Instant>,
@@ -96,6 +99,10 @@ impl Clocks {
             self.on_message(cx, shared, from, &envelope);
         }
         let Some(leader) = &mut self.leader else { return };
+        if let Some((asked, time)) = leader.own_answer.take_if(|(at, _)| *at < cx.now) {
+            leader.on_answer(cx.now, cx.me, leader.stamp(asked), time);
+            self.look_at = None;
+        }
         let look_at = self.look_at.min(leader.ask_at.or(self.look_at));
         if look_at.is_none_or(|at| at <= cx.now) || server.server().waits_for_time_of_day() {
             self.look_at = Some(cx.now + MIN_PAUSE);
@@ -128,14 +135,22 @@ impl Clocks {
     }
 
     pub fn next_wakeup(&self) -> Option<Instant> {
-        self.leader.as_ref()?.ask_at
+        let leader = self.leader.as_ref()?;
+        leader.own_answer.map(|(at, _)| at + Duration::from_nanos(1)).or(leader.ask_at)
     }
 }
 
 impl Leader {
     fn new(term: Term, now: Instant) -> Self {
-        let answers = BTreeMap::new();
-        Self { term, began: now, answers, logged: None, ask_at: Some(now), pause: MIN_PAUSE }
+        Self {
+            term,
+            began: now,
+            answers: BTreeMap::new(),
+            own_answer: None,
+            logged: None,
+            ask_at: Some(now),
+            pause: MIN_PAUSE,
+        }
     }
 
     /// Returns a stamp that tells this leader's questions from those of an earlier term or start.
@@ -197,7 +212,7 @@ impl Leader {
         if !logs && clocks.len() == 1 {
             self.ask_at = None;
         } else if self.ask_at.is_none_or(|at| at <= now) {
-            self.ask(server, cx, confirmed);
+            self.ask(server, cx, shared, confirmed);
         }
     }
 
@@ -208,12 +223,22 @@ impl Leader {
             || time.latest.saturating_add(PRECISION) < logged.latest
     }
 
-    fn ask(&mut self, server: &Server<Store>, cx: &mut Cx<'_, Store>, time: Option<TimeOfDay>) {
-        for to in server.server().other_servers(cx.me).into_iter().chain([cx.me]) {
-            let own = self.answers.get(&to).map(|it| it.at(cx.now));
-            let correction = own.zip(time).map(|(own, time)| correction(own, time));
-            send(cx, to, &ClockMessage::Question { asked: self.stamp(cx.now), correction });
+    fn ask(
+        &mut self,
+        server: &Server<Store>,
+        cx: &mut Cx<'_, Store>,
+        shared: &Shared,
+        confirmed: Option<TimeOfDay>,
+    ) {
+        let (now, asked) = (cx.now, self.stamp(cx.now));
+        let correction_of = |id| Some(correction(self.answers.get(&id)?.at(now), confirmed?));
+        for to in server.server().other_servers(cx.me) {
+            send(cx, to, &ClockMessage::Question { asked, correction: correction_of(to) });
         }
+        if let Some(correction) = correction_of(cx.me) {
+            shared.clock_offset.set(correction);
+        }
+        self.own_answer = Some((now, shared.own_time_of_day()));
         self.ask_at = Some(cx.now + self.pause);
         self.pause = MAX_PAUSE.min(self.pause * 2);
     }

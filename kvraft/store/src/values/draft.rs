@@ -462,8 +462,8 @@ impl Table for Draft<'_> {
         &self.clock
     }
 
-    fn adds_exactly(&self) -> bool {
-        true
+    fn add_floats(&self, a: &[u8], b: &[u8]) -> Result<String, Failure> {
+        numbers::add_decimals(a, b)
     }
 
     fn change(&mut self, name: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure> {

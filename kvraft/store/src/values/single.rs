@@ -62,8 +62,8 @@ pub(super) trait Table {
     /// Returns the cluster's time, from which new deadlines count.
     fn clock(&self) -> &ClusterClock;
 
-    /// Returns whether [`Command::AddFloat`] adds decimal digits, and not floats of 64 bits.
-    fn adds_exactly(&self) -> bool;
+    /// Computes the sum of a [`Command::AddFloat`].
+    fn add_floats(&self, a: &[u8], b: &[u8]) -> Result<String, Failure>;
 
     /// Changes a key, and returns the new length of its value. Fails, and changes nothing, if that
     /// would exceed a limit.
@@ -129,9 +129,7 @@ pub(super) trait Table {
                 Response::Integer(sum)
             }
             Command::AddFloat { key, amount } => {
-                let add =
-                    if self.adds_exactly() { numbers::add_decimals } else { numbers::add_floats };
-                let sum = add(string!(key).unwrap_or(b"0"), amount)?;
+                let sum = self.add_floats(string!(key).unwrap_or(b"0"), amount)?;
                 budget.take(sum.len())?;
                 self.change(key, Edit::Put(sum.as_bytes()), Expires::Keep)?;
                 Response::Value(Some(sum.as_str().into()))

@@ -243,6 +243,10 @@ impl<S: Service> Wrapper for Watched<S> {
         op
     }
 
+    fn inner_op_mut(op: &mut S::Op) -> &mut S::Op {
+        op
+    }
+
     fn outer_reply(reply: S::Reply) -> S::Reply {
         reply
     }

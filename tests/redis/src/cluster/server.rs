@@ -109,10 +109,10 @@ impl Machine {
         let (me, mut outbox) = (self.peer(cx.me).expect("it is in its group"), Vec::new());
         let (mut start_ms, now) = (EPOCH_MS, cx.now.since(Instant::ZERO));
         if let Some(wrong) = self.limits.wrong_clock
-            && wrong.server == me.index()
-            && now >= Duration::from_millis(wrong.from_ms)
+            && usize::from(wrong.server) == me.index()
+            && now >= Duration::from_millis(wrong.from_ms.into())
         {
-            start_ms += wrong.ahead_ms;
+            start_ms += i64::from(wrong.ahead_ms);
         }
         TIME_OF_DAY.set(Duration::from_millis(start_ms.unsigned_abs() + skew_ms) + now);
         let mut inner = cx.nested(&mut outbox);

@@ -16,8 +16,8 @@ pub fn maybe_add_wrong_clock(case: &mut Case, kind: Kind) {
     let rng = &mut Rng::stream(case.seed, [3, 1, 2]);
     if case.servers >= 3 && rng.chance(1, if kind == Kind::Time { 2 } else { 10 }) {
         let ahead_ms = pick(rng, &[5, 60, 700, 5_000, 3_600_000]) * pick(rng, &[1, -1]);
-        let from_ms = if rng.chance(1, 2) { 0 } else { rng.below(case.fault_phase_ms) };
-        let server = rng.below(case.servers.into()) as usize;
+        let from_ms = if rng.chance(1, 2) { 0 } else { rng.below(case.fault_phase_ms) as u32 };
+        let server = rng.below(case.servers.into()) as u16;
         case.limits.wrong_clock = Some(WrongClock { server, ahead_ms, from_ms });
     }
 }
