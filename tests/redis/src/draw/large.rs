@@ -18,9 +18,9 @@ const KINDS: u64 = 10;
 
 /// Gives a case its client. The kinds of cases take turns by `number`.
 pub fn fill(rng: &mut Rng, case: &mut Case, number: u64) {
-    case.limits.lacks_types = true;
     // A broken link would repeat megabytes again and again.
-    (case.limits, case.streams.breaks) = (Limits::default(), case.streams.breaks.min(20));
+    case.streams.breaks = case.streams.breaks.min(20);
+    case.limits = Limits { lacks_types: true, ..Limits::default() };
     case.streams.cuts = case.streams.cuts.min(300);
     let keys = |range: std::ops::Range<u32>, value: &str| {
         range.map(|it| format!("{{a}}-{it}^65000{value}")).collect::<Vec<_>>().join(" ")
