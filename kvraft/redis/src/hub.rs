@@ -367,7 +367,12 @@ impl Hub {
         };
         match next {
             Next::Repeat => self.operations.repeat(server, cx, router, gateway_session, operation),
-            Next::End => router.close(server, gateway_session),
+            Next::End => {
+                if let Some((session, seq)) = operation.own_number() {
+                    server.note_delivered(session.client, seq);
+                }
+                router.close(server, gateway_session);
+            }
         }
         None
     }

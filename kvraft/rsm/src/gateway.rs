@@ -21,7 +21,7 @@ use pending::{Pending, REQUEST_TIMEOUT, SlowAnswer};
 use raft::Consensus;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// The pause before a request is sent again because the server wasn't the leader, or because the
@@ -105,6 +105,9 @@ pub struct Gateway<S: Service, R: Consensus> {
     /// The latest outcomes of membership changes, with their tokens. No step depends on them.
     #[serde(skip)]
     change_outcomes: Vec<(u64, ChangeOutcome)>,
+    /// The last finished operation of each session that the driver numbers. No step depends on it.
+    #[serde(skip)]
+    driver_sessions: BTreeMap<ClientId, Seq>,
 }
 
 /// A session, and the outcome of its operation.
@@ -155,6 +158,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             finished: VecDeque::new(),
             calls: None,
             change_outcomes: Vec::new(),
+            driver_sessions: BTreeMap::new(),
         }
     }
 

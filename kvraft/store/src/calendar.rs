@@ -83,8 +83,10 @@ impl Store {
                 reached.advance(last);
             }
         }
-        // A host can boot with its clock in 1970. All keys would expire when that is corrected.
         if let Some(reached) = reached {
+            // One slow clock of two must not set back a time that a majority has confirmed.
+            time.earliest = time.earliest.max(reached.time.earliest.min(time.latest));
+            // A host can boot with its clock in 1970. All keys would expire when that is corrected.
             time.latest = time.latest.max(reached.time.earliest);
         }
         self.set_calendar(Some(Calendar { stamp, time }));

@@ -93,6 +93,13 @@ fn a_boot_in_1970_costs_the_keys_only_the_time_that_has_passed() {
 }
 
 #[test]
+fn one_slow_clock_of_two_does_not_set_the_time_back() {
+    let mut store = store_at_noon();
+    tell(&mut store, at(2, 0), NOON - 3_600, NOON + 35);
+    assert_eq!(store.time_of_day(at(2, 0)), Some(Duration::from_secs(NOON + 30)));
+}
+
+#[test]
 fn a_leader_counts_a_time_of_day_from_its_own_stamp() {
     let store = store_at_noon();
     // The client's server is behind, right or ahead.

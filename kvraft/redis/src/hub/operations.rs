@@ -151,6 +151,11 @@ impl Operation {
         self.request.kind
     }
 
+    /// Returns its session and its number, if they are the hub's own.
+    pub fn own_number(&self) -> Option<OnceId> {
+        self.number.filter(|_| self.request.once.is_none())
+    }
+
     pub fn age(&self, now: Instant) -> Duration {
         now.since(self.began)
     }

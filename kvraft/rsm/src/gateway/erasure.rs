@@ -30,9 +30,19 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
                 delivered.push((client, seq));
             }
         }
+        for (&client, &finished) in &self.driver_sessions {
+            let seq = self.server.service().result_with_data(client);
+            delivered.extend(seq.filter(|it| *it <= finished).map(|it| (client, it)));
+        }
         for (client, seq) in delivered.into_iter().take(MAX_FORGOTTEN) {
             self.forget_result(cx, client, seq);
         }
+    }
+
+    /// Notes that the driver won't repeat an operation which it has numbered itself, so that
+    /// [`forget_delivered`](Self::forget_delivered) covers its result.
+    pub fn note_delivered(&mut self, client: ClientId, seq: Seq) {
+        self.driver_sessions.insert(client, seq);
     }
 
     /// Asks the leader once to drop the results of a session, up to that of a finished operation.

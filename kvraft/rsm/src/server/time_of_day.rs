@@ -49,6 +49,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
     pub(super) fn check_time_wait(&mut self) {
         let is_over = match self.ticks.wait {
             TimeWait::None | TimeWait::FirstWrite => false,
+            // The driver of a user's own service knows no time of day.
+            TimeWait::ForDriver if self.host.is_paced() => true,
             TimeWait::ForDriver => {
                 self.applied >= self.ticks.last
                     && Some(self.levels.used()) < S::HOOKS.time_of_day_level

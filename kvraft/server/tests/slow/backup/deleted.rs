@@ -28,6 +28,9 @@ fn a_value_that_a_deletion_has_returned_leaves_the_files_and_is_in_no_backup() {
     assert!(!has_secret(file.as_ref()));
     assert!(wait_for(60, || !has_secret(folder.as_ref())));
 
+    machine.client(1).expect(&[(&format!("RPUSH q {SECRET}"), "1"), ("BLPOP q 0", "q")]);
+    assert!(wait_for(60, || !has_secret(folder.as_ref())));
+
     // A client can repeat this command, so the server keeps its reply.
     let mut client = machine.client(1);
     client.expect(&[(&format!("SET a {SECRET}"), "OK"), ("ONCE 0-7 1 GETDEL a", SECRET)]);
