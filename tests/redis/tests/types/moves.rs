@@ -42,7 +42,7 @@ fn a_call_works_after_its_server_has_heard_of_a_busier_group() {
 #[test]
 fn an_element_is_put_back_where_its_database_is_by_then() {
     moving(&["200ms clog n0 -> n2", "2000ms unclog n0 -> n2"])
-        .at(0, 0, "RPUSH {a}q a")
+        .at(0, 2, "RPUSH {a}q a")
         .between(210, 250, 2, "BLPOP {a}q 0")
         .at(1_000, 3, "EXISTS {a}q")
         .passes(&["EXISTS {a}q -> 0", r#"{a}q 0 -1 -> ["a"]"#]);
