@@ -1,5 +1,6 @@
 # Three servers with daily backups. docs/operate/DEPLOY.md explains this file.
 #
+#     docker volume create kvraft_backups
 #     docker compose up --detach --wait
 #     docker compose --profile monitoring up --detach     # also Prometheus and Grafana
 name: kvraft
@@ -147,7 +148,8 @@ volumes:
   data-1:
   data-2:
   data-3:
-  backups:
+  # Compose never deletes an external volume, not even with `down --volumes`.
+  backups: { external: true, name: kvraft_backups }
   # The servers' keys, and the password.
   secrets:
   # What applications need: the files url, password and authority.crt.
