@@ -4,9 +4,10 @@
 //! volumes can tell them apart: a Kubernetes Job, which never runs twice, or a file in another
 //! volume. This command runs in such a Job, and checks such files.
 
+use crate::advice;
 use crate::client::parse_addresses;
 use crate::output::print_line;
-use kvraft_host::operator::MembershipClient;
+use kvraft_host::operator::{MembershipClient, Unusable};
 use kvraft_server::access::Access;
 use kvraft_server::serve::{Start, words};
 use std::fs::{self, File};
@@ -66,7 +67,7 @@ pub fn run(Init { servers, listen, remember_in, access }: &Init) -> Result<(), S
 
 /// Sends the permit to each server that asks for it, and returns when the cluster answers.
 fn allow_founding(cluster: &MembershipClient, address: SocketAddr) -> Result<(), String> {
-    if cluster.members().is_err() {
+    if !has_answered(cluster)? {
         let listener = TcpListener::bind(address);
         let listener = listener.map_err(|error| format!("can't listen at {address}: {error}"))?;
         print_line!("Until their cluster answers, the servers may found a new one.")?;
@@ -76,11 +77,25 @@ fn allow_founding(cluster: &MembershipClient, address: SocketAddr) -> Result<(),
                 let _ = server.write_all(Start::PERMIT);
             }
         });
-        while cluster.members().is_err() {
+        while !has_answered(cluster)? {
             thread::sleep(PAUSE);
         }
     }
     print_line!("The cluster runs.")
+}
+
+/// Returns whether the cluster answers.
+///
+/// # Errors
+/// If a server refuses this command. Its cluster exists, so the permits must end.
+fn has_answered(cluster: &MembershipClient) -> Result<bool, String> {
+    match cluster.members() {
+        Ok(_) => Ok(true),
+        Err(error) if error.unusable_servers().any(Unusable::is_refusal) => {
+            Err(advice::admin(&error))
+        }
+        Err(_) => Ok(false),
+    }
 }
 
 /// Returns a file which shows that a cluster has run.

@@ -180,6 +180,15 @@ fn only_the_first_installation_founds_a_cluster() {
 }
 
 #[test]
+fn a_cluster_that_refuses_the_password_of_init_gets_no_more_permits() {
+    let machine = Machine::new();
+    let (address, password) = (Machine::new().address(1), machine.path("password"));
+    fs::write(&password, "secret").unwrap();
+    let _server = KillOnDrop(machine.start_alone(1, &["--password-file", &password]));
+    fails(&format!("init --listen {address} {}", machine.address(1)), "password");
+}
+
+#[test]
 #[ignore = "long"]
 fn a_restore_does_not_get_into_a_directory_that_is_being_filled() {
     let machine = Machine::new();
