@@ -229,7 +229,8 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
 
     /// Moves all rows of another table into this one. They replace the rows with the same keys.
     pub fn append(&mut self, other: &mut Self) {
-        self.extend(mem::take(other));
+        let empty = Self { inserts: other.inserts, ..Self::new() };
+        self.extend(mem::replace(other, empty));
     }
 
     /// Removes the rows from a key on, and returns them. It takes time for the smaller part.

@@ -13,6 +13,7 @@ struct Orders {
 enum Op {
     Add(Vec<u64>),
     RemoveBelow(u64),
+    Archive,
 }
 
 impl Machine for Orders {
@@ -23,6 +24,7 @@ impl Machine for Orders {
         match op {
             Op::Add(keys) => self.rows.extend(keys.iter().map(|key| (*key, ()))),
             Op::RemoveBelow(key) => self.rows = self.rows.split_off(key),
+            Op::Archive => Table::new().append(&mut self.rows),
         }
     }
 }
@@ -82,6 +84,9 @@ fn only_rows_that_are_never_delivered_count() {
     get(get(feed(&server).next_despite_skips()).done());
     get(server.call(Op::Add(vec![9_000])));
     assert_eq!(deliver(&server), Ok(vec![9_000]));
+    get(server.call(Op::Add(vec![9_001])));
+    get(server.call(Op::Archive));
+    assert_eq!(deliver(&server), Err(Error::SkippedRows(1)));
 }
 
 #[test]
