@@ -122,7 +122,7 @@ pub(super) fn lacks_group<R: Consensus>(gateway: &Gateway<Store, R>) -> bool {
     let server = gateway.server();
     let has_applied_all = server.applied() >= server.raft().status().last.index;
     let may_be_behind = server.disk_level() >= LEVEL && !has_applied_all;
-    server.may_vote() && gateway.leader().is_some() && !may_be_behind
+    server.may_vote() && server.has_state() && gateway.leader().is_some() && !may_be_behind
 }
 
 /// Returns whether the latest plan has given up a group. Later plans drop such a group, as they do
