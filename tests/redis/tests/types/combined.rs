@@ -366,7 +366,7 @@ fn a_forgotten_write_is_called_so_although_a_server_still_owes_its_answer() {
 fn a_forgotten_write_is_called_so_although_a_full_disk_refuses_its_other_copy() {
     let json = include_str!("forgotten-beside-a-slow-sync.json");
     let texts = ["has stalled", "w10.1.2^2000 -> -UNKNOWN outcome: the servers remember"];
-    replay(&json.replace(r#""seed": 7024782"#, r#""seed": 27"#), &texts);
+    replay(&json.replace(r#""seed": 7024782"#, r#""seed": 2"#), &texts);
 }
 
 #[test]
