@@ -101,13 +101,19 @@ pub struct Write {
 }
 
 impl Write {
-    /// The retry of a command that blocks may have a shorter timeout, so its numbers don't count.
+    /// The retry of a command that blocks may have a shorter timeout, so that doesn't count.
     pub fn new(number: Seq, database: u8, command: Arguments<'_>, blocks: bool) -> Self {
         let mut digest = Fingerprint::default();
         digest.word(database.into());
-        digest.bytes(&command[0].to_ascii_lowercase());
-        for word in command.from(1) {
-            if !blocks || parse::<f64>(word).is_none() {
+        let name = command[0].to_ascii_lowercase();
+        digest.bytes(&name);
+        let is_timeout = |at: usize| match name.as_slice() {
+            b"blmpop" | b"bzmpop" => at == 1,
+            b"xread" | b"xreadgroup" => command[at - 1].eq_ignore_ascii_case(b"block"),
+            _ => at == command.len() - 1,
+        };
+        for (at, word) in command.from(0).enumerate().skip(1) {
+            if !(blocks && is_timeout(at)) {
                 digest.word(word.len() as u64);
                 digest.bytes(word);
             }
