@@ -54,7 +54,8 @@ impl Decimal {
     }
 
     fn add(self, other: Self) -> Option<Self> {
-        let decimals = self.decimals.max(other.decimals);
+        // Further decimals would take the room of the digits before the point.
+        let decimals = self.decimals.max(other.decimals).min(DECIMALS + 3);
         let digits = self.scaled(decimals)?.checked_add(other.scaled(decimals)?)?;
         let shown = decimals.min(DECIMALS);
         Some(Self { digits: Self { digits, decimals }.scaled(shown)?, decimals: shown })
