@@ -359,7 +359,7 @@ fn a_command_follows_its_database_after_a_long_sync_of_its_server() {
 fn a_forgotten_write_is_called_so_although_a_server_still_owes_its_answer() {
     let texts = ["group doesn't answer", "v84 -> -UNKNOWN outcome: the servers remember"];
     let json = include_str!("forgotten-beside-a-slow-sync.json");
-    replay(&json.replace(r#""seed": 7024782"#, r#""seed": 11"#), &texts);
+    replay(&json.replace(r#""seed": 7024782"#, r#""seed": 66"#), &texts);
 }
 
 #[test]
