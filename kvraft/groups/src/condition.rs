@@ -26,6 +26,9 @@ const OPINION_INTERVAL: Duration = Duration::from_secs(2);
 /// For how long the answer counts.
 const OPINION_LIFETIME: Duration = Duration::from_secs(10);
 
+/// The file in the data directory of a server that was [taken for a group](Invalid::TakenForGroup).
+pub const TAKEN_FOR_GROUP_FILE: &str = "taken-for-group";
+
 /// What the clients of a server can expect from its store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {

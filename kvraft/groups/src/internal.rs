@@ -3,7 +3,7 @@
 //!
 //! The same holds for the variants `Ask::Sizes` and `Answer::Sizes`.
 
-pub use crate::condition::{Condition, Invalid};
+pub use crate::condition::{Condition, Invalid, TAKEN_FOR_GROUP_FILE};
 pub use crate::encodings::as_withdrawal;
 pub use crate::message::Sizes;
 pub use crate::visits::{Visit, as_visit};

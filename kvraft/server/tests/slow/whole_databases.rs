@@ -177,8 +177,12 @@ fn a_wiped_group_serves_no_keys_also_after_a_restart() {
     expect_no_service(&machine, 2, "take it for one of theirs");
 
     drop((first, second));
-    let _second = KillOnDrop(machine.start_group(2, &[]));
+    let second = KillOnDrop(machine.start_group(2, &[]));
     expect_no_service(&machine, 2, "take it for one of theirs");
+
+    drop(second);
+    let backup = format!("backup {} --folder {}", machine.path("backup"), machine.path(2));
+    fails(&backup, "have lost its data");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `kvraft backup --folder` saves a store from the data directories of its stopped servers.
 
 use super::slots::{self, Settlement};
+use kvraft_groups::internal::TAKEN_FOR_GROUP_FILE;
 use kvraft_host::operator::{
     BackupError, BackupReport, LatestDataDir, OnLoss, check_losses, empty_report,
     is_data_directory, report_cluster, report_unused, save_alone,
@@ -45,6 +46,7 @@ pub fn save(
             report_cluster(&mut group.report, latest, &state);
             add_group(&mut groups, group, &mut report)?;
         } else if others.is_empty() {
+            check_not_wiped(&folders)?;
             return save_alone(file, latest, state, others, on_loss);
         } else {
             without_groups.push(latest);
@@ -57,6 +59,17 @@ pub fn save(
         leave_out(latest, &mut report)?;
     }
     save_groups(file, groups, report, on_loss)
+}
+
+/// Fails if a server has learned that its cluster stands in for a group whose data is lost.
+fn check_not_wiped(folders: &[PathBuf]) -> Result<(), BackupError> {
+    let mut markers = folders.iter().map(|it| it.join(TAKEN_FOR_GROUP_FILE));
+    let Some(marker) = markers.find(|it| it.exists()) else { return Ok(()) };
+    Err(BackupError::Io(io::Error::other(format!(
+        "these directories were a group of a store, and have lost its data. Name the original \
+         ones. If their data is right, delete {}",
+        marker.display()
+    ))))
 }
 
 fn load(latest: &LatestDataDir) -> Result<OfflineState<Store>, BackupError> {

@@ -1,12 +1,9 @@
 //! Keeps a server from serving clients once it knows that its group was wiped or given up.
 
 use super::{Groups, LOG};
-use kvraft_groups::internal::{Invalid, MemberExt};
+use kvraft_groups::internal::{Invalid, MemberExt, TAKEN_FOR_GROUP_FILE};
 use std::fs;
 use std::path::Path;
-
-/// The name of the [marker](Groups::marker) in the data directory.
-const MARKER: &str = "taken-for-group";
 
 /// After this code, clients know that nothing was done, and may try another server.
 const CODE: &str = "LOADING ";
@@ -35,7 +32,7 @@ pub fn explain(why: Invalid) -> &'static str {
 impl Groups {
     /// Keeps the marker in this data directory, and heeds one that is there.
     pub fn use_data_directory(&mut self, directory: &Path) {
-        let marker = directory.join(MARKER);
+        let marker = directory.join(TAKEN_FOR_GROUP_FILE);
         if marker.exists() {
             self.member.set_taken_for_group();
         }
