@@ -31,13 +31,13 @@ fn write_and_delete(machine: &Machine) {
 }
 
 #[test]
-fn a_restored_store_lacks_deleted_values() {
+fn a_store_and_its_restored_copy_lack_deleted_values() {
     let (old, new) = (Machine::new(), Machine::new());
     let _servers = old.start_three(&[]);
     write_and_delete(&old);
     succeeds(&format!("backup {} {}", old.path("backup"), old.peers()), "");
     for number in 1..=3 {
-        deadline::until(|| found_in(&old.path(number)) == [DELETED, RETURNED, KEPT]);
+        deadline::until(|| found_in(&old.path(number)) == [KEPT]);
     }
 
     succeeds(&format!("restore {} {}", old.path("backup"), new.path(1)), "");
@@ -47,7 +47,7 @@ fn a_restored_store_lacks_deleted_values() {
 }
 
 #[test]
-fn a_move_leaves_values_behind_and_a_restore_of_all_groups_does_not() {
+fn neither_a_move_nor_a_restore_of_all_groups_leaves_values_behind() {
     let (old, new) = (Machine::new(), Machine::new());
     let _servers = [1, 2].map(|number| KillOnDrop(old.start_alone(number, &[])));
     write_and_delete(&old);
@@ -56,8 +56,8 @@ fn a_move_leaves_values_behind_and_a_restore_of_all_groups_does_not() {
     succeeds(&format!("join {} --split {store}", old.address(2)), "");
     succeeds(&format!("move 0-16383 --to 2 {store}"), "");
     succeeds(&format!("backup {} {}", old.path("backup"), old.address(1)), "");
-    assert_eq!(found_in(&old.path(1)), [DELETED, RETURNED, KEPT]);
-    assert_eq!(found_in(&old.path(2)), [KEPT]);
+    deadline::until(|| found_in(&old.path(1)).is_empty());
+    deadline::until(|| found_in(&old.path(2)) == [KEPT]);
 
     for (group, expected) in [(1, vec![]), (2, vec![KEPT])] {
         let folder = new.path(group);
@@ -102,7 +102,6 @@ fn a_restored_machine_lacks_deleted_values() {
     assert_eq!(old.call_once(id, Err(true)).wait(), Ok(Some(RETURNED.into())));
     old.backup(host.path("backup")).wait().unwrap();
     old.stop().unwrap();
-    assert_eq!(found_in(&host.path(1)), [DELETED, RETURNED, KEPT]);
 
     replicated::restore(host.path("backup"), host.path(2), Stack::default()).unwrap();
     assert_eq!(start(2).read(|it| it.0.clone()).wait().unwrap(), [KEPT]);
