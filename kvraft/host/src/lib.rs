@@ -40,6 +40,7 @@
 //! | `memory_limit` | how much memory the process can get |
 //! | `monitoring` | serves `/metrics` and `/health` |
 //! | `addresses` | where the servers are, and where this one listens |
+//! | `ignored` | notices data that a start would ignore |
 //! | `error` | why a server can't run, and what its log warns of |
 //! | `health` | finds out whether a server can serve clients now |
 //! | `hanging_disk` | lets a leader whose disk hangs hand over |
@@ -65,6 +66,7 @@ mod figures;
 mod frontend;
 mod hanging_disk;
 pub mod health;
+mod ignored;
 pub mod inbox;
 mod info;
 pub mod inspector;

@@ -6,7 +6,6 @@
 //! |---|---|
 //! | `admin` | adds and removes servers |
 //! | `stopped` | makes a backup from the data directories of stopped servers |
-//! | `ignored` | notices data that a start would ignore |
 //! | `backup` | writes and restores the file of a backup |
 //! | `foreign_cluster` | notices an address that leads to another cluster |
 //! | `error` | why a command fails |
@@ -17,13 +16,11 @@ pub mod backup;
 pub mod client;
 mod error;
 pub mod foreign_cluster;
-mod ignored;
 mod stopped;
 
+pub use crate::ignored::check_ignored;
 pub use admin::MembershipClient;
 pub use error::{AdminError, BackupError, Delay, RestoreError, Unusable};
-pub use ignored::check_ignored;
-pub(crate) use ignored::refuse_empty_start;
 pub use stopped::{
     BackupReport, LatestDataDir, OnLoss, check_losses, empty_report, is_data_directory,
     report_cluster, report_unused, save_alone, save_cluster,

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf, is_separator};
 use std::time::Duration;
 
 /// The start of the file. After it comes the index of the last log entry that the state covers.
-pub(super) const HEADER: &[u8; 16] = b"kvraft backup 1\n";
+const HEADER: &[u8; 16] = b"kvraft backup 1\n";
 
 /// The start if the state needs a later version than the first: that one refuses the file, and says
 /// why.

@@ -1,11 +1,13 @@
 //! Notices data that the start of a server would ignore.
 
-use super::backup::HEADER;
 use crate::error::HostError;
 use runtime::internal::FolderState;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
+
+/// What the file of a backup begins with, in front of its version.
+const BACKUP_START: &[u8; 14] = b"kvraft backup ";
 
 /// A data directory or a backup that a start wouldn't use.
 enum Ignored {
@@ -64,10 +66,10 @@ fn has_data(folder: &Path) -> bool {
 }
 
 fn is_backup(file: &Path) -> bool {
-    let mut start = [0; HEADER.len() - 2]; // without the version
+    let mut start = [0; BACKUP_START.len()];
     file.is_file()
         && File::open(file).and_then(|mut it| it.read_exact(&mut start)).is_ok()
-        && HEADER.starts_with(&start)
+        && start == *BACKUP_START
 }
 
 /// Lists a directory in order, without what file systems keep there, such as `.snapshot`.
