@@ -21,7 +21,7 @@ use crate::mailbox::SharedMailbox;
 use crate::users::{Right, User};
 use kvraft_host::Admission;
 use kvraft_resp::{Parser, Writer};
-use multi::{Multi, Settings};
+use multi::Multi;
 use std::mem;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -65,8 +65,6 @@ pub struct Connection {
     /// Commands for the store that aren't answered yet.
     pub(crate) batch: Batch,
     pub(crate) multi: Multi,
-    /// `Some` from the `EXEC` of a transaction with local commands until its answer.
-    before_exec: Option<Box<Settings>>,
     pub(crate) watched: Watched,
     pub(crate) pause: Option<Pause>,
     /// `None` until the client has logged in.
@@ -121,8 +119,7 @@ impl Connection {
             parser: Parser::default(),
             writer: Writer::default(),
             batch: Batch::default(),
-            multi: Multi::Outside,
-            before_exec: None,
+            multi: Multi::default(),
             watched: Watched::default(),
             pause: None,
             user: None,
@@ -234,7 +231,7 @@ impl Connection {
     pub(crate) fn write_answers(&mut self) -> usize {
         let start = self.writer.output.len();
         let answered = self.batch.answer(&mut self.writer, &mut self.watched, &self.shared);
-        if self.before_exec.is_some() {
+        if self.multi.before_exec.is_some() {
             self.restore_settings_if_aborted(start);
         }
         self.count_input();

@@ -7,8 +7,17 @@ use std::mem;
 use std::sync::Arc;
 
 /// The state of a client's transaction.
-pub(crate) enum Multi {
+#[derive(Default)]
+pub(crate) struct Multi {
+    pub phase: Phase,
+    /// `Some` from the `EXEC` of a transaction with local commands until its answer.
+    pub(super) before_exec: Option<Box<Settings>>,
+}
+
+#[derive(Default)]
+pub(crate) enum Phase {
     /// Commands run as they come. `MULTI` opens a transaction.
+    #[default]
     Outside,
     /// Commands are queued, until `EXEC`, `DISCARD` or `RESET`.
     Open(Queue),
@@ -28,36 +37,36 @@ pub(crate) struct Queue {
 impl Multi {
     #[inline]
     pub fn is_open(&self) -> bool {
-        matches!(self, Self::Open(_))
+        matches!(self.phase, Phase::Open(_))
     }
 
     #[inline]
     pub fn is_executing(&self) -> bool {
-        matches!(self, Self::Executing)
+        matches!(self.phase, Phase::Executing)
     }
 
     /// Returns the open transaction.
     #[inline]
     pub fn transaction(&self) -> Option<&Transaction> {
-        if let Self::Open(queue) = self { Some(&queue.transaction) } else { None }
+        if let Phase::Open(queue) = &self.phase { Some(&queue.transaction) } else { None }
     }
 
     pub fn transaction_mut(&mut self) -> Option<&mut Transaction> {
-        if let Self::Open(queue) = self { Some(&mut queue.transaction) } else { None }
+        if let Phase::Open(queue) = &mut self.phase { Some(&mut queue.transaction) } else { None }
     }
 
     /// Lets `EXEC` refuse the open transaction, if there is one.
     pub fn abort(&mut self) {
-        if let Self::Open(queue) = self {
+        if let Phase::Open(queue) = &mut self.phase {
             queue.is_aborted = true;
         }
     }
 
     /// Ends the open transaction, and returns its commands.
     pub fn close(&mut self) -> Option<Queue> {
-        match mem::replace(self, Self::Outside) {
-            Self::Open(queue) => Some(queue),
-            Self::Outside | Self::Executing => None,
+        match mem::take(&mut self.phase) {
+            Phase::Open(queue) => Some(queue),
+            Phase::Outside | Phase::Executing => None,
         }
     }
 }
@@ -81,7 +90,7 @@ impl Connection {
             marks_script_errors: self.batch.marks_script_errors,
         };
         drop(client);
-        self.before_exec = Some(Box::new(settings));
+        self.multi.before_exec = Some(Box::new(settings));
     }
 
     /// Restores the settings, unless the output from `start` on begins with the replies of the
@@ -90,7 +99,7 @@ impl Connection {
     pub(super) fn restore_settings_if_aborted(&mut self, start: usize) {
         let reply = &self.writer.output[start..];
         let has_run = reply.starts_with(b"*") && !reply.starts_with(b"*-1");
-        let Some(settings) = self.before_exec.take_if(|_| !reply.is_empty()) else { return };
+        let Some(settings) = self.multi.before_exec.take_if(|_| !reply.is_empty()) else { return };
         if has_run {
             return;
         }

@@ -2,7 +2,7 @@
 
 use super::routed::Routed;
 use crate::answer::{Answer, describe};
-use crate::connection::multi::{Multi, Queue};
+use crate::connection::multi::{Phase, Queue};
 use crate::connection::{Connection, parse_database};
 use crate::errors::OTHER_DATABASE;
 use crate::path::Path;
@@ -16,7 +16,7 @@ impl Connection {
         if self.multi.is_open() {
             return self.writer.error("ERR MULTI calls can not be nested");
         }
-        self.multi = Multi::Open(Queue::default());
+        self.multi.phase = Phase::Open(Queue::default());
         self.writer.status("OK");
     }
 
@@ -85,7 +85,7 @@ impl Connection {
         let mut size = 0;
         let is_resp3 = self.writer.is_resp3;
         let output = mem::take(&mut self.writer.output);
-        self.multi = Multi::Executing;
+        self.multi.phase = Phase::Executing;
         for answer in answers {
             let Answer::Queued(command) = answer else { continue };
             if size < MAX_COMMAND {
@@ -97,7 +97,7 @@ impl Connection {
             size += written.len();
             *answer = Answer::Known(Writer { output: written, is_resp3: self.writer.is_resp3 });
         }
-        self.multi = Multi::Outside;
+        self.multi.phase = Phase::Outside;
         self.writer = Writer { output, is_resp3 };
     }
 
