@@ -145,15 +145,16 @@ fn a_saved_command_of_a_test_with_fewer_faults_is_replayed() {
     const NAME: &str = "failures::a_saved_command_of_a_test_with_fewer_faults_is_replayed";
     let test = idle().always("both run", |world| world.processes().count() == 2);
     if std::env::var_os("LABRPC_REPLAY").is_some() {
-        return assert_fails(&test, "both run", &["It is a replay."]);
+        assert_fails(&test, "both run", &["It is a replay."]);
+    } else {
+        let output = Command::new(std::env::current_exe().unwrap())
+            .env("LABRPC_REPLAY", "76e0 seed 2, crash n0#0 125ms")
+            .args(["--exact", NAME])
+            .output()
+            .unwrap();
+        let printed = String::from_utf8(output.stdout).unwrap();
+        assert!(printed.contains("1 passed"), "{printed}");
     }
-    let output = Command::new(std::env::current_exe().unwrap())
-        .env("LABRPC_REPLAY", "76e0 seed 2, crash n0#0 125ms")
-        .args(["--exact", NAME])
-        .output()
-        .unwrap();
-    let printed = String::from_utf8(output.stdout).unwrap();
-    assert!(printed.contains("1 passed"), "{printed}");
 }
 
 /// Runs itself in other processes, with the variable.

@@ -178,7 +178,7 @@ fn only_a_new_kind_of_write_marks_the_folder() {
         [(); 3].map(|()| client.answer().split(' ').next().unwrap().to_string()),
         ["1", "WRONGTYPE", "list"]
     );
-    assert!(format().contains("level 3"));
+    assert!(format().contains("level 5"), "{}", format());
     stop(server);
 }
 
