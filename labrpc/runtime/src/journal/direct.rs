@@ -41,7 +41,8 @@ impl DirectFile {
             return Ok(false);
         }
 
-        self.buffer.clear();
+        // The padding never reaches the file, so it may keep old bytes.
+        self.buffer.truncate(PAGE_BYTES);
         self.buffer.reserve(PAGE_BYTES + length);
         let padding = self.buffer.as_ptr().addr().wrapping_neg() % PAGE_BYTES;
         self.buffer.resize(padding, 0);
