@@ -187,11 +187,7 @@ impl fmt::Display for HostError {
                 "the server would begin empty, and ignore the data in {}. {}. For an empty state, \
                  choose another data directory",
                 found.display(),
-                if found.is_file() {
-                    "Restore that backup into a new directory"
-                } else {
-                    "Start it on that directory"
-                }
+                if found.is_file() { "Restore that backup" } else { "Use that directory" }
             ),
             Self::InvalidService(why) => write!(
                 f,

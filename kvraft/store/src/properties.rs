@@ -120,8 +120,7 @@ impl<'a> Scope<'a> {
 impl Command {
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     #[allow(clippy::too_many_lines, reason = "it has an arm for each command")]
-    #[expect(clippy::inline_always, reason = "each caller needs one field, and calls cost a SET 2 %")]
-    #[inline(always)]
+    #[inline(always)] // each caller needs one field
     fn properties(&self) -> Properties<'_> {
         use Effect::{Frees, Reads, Stores};
         use Scope::{AllKeys, Commands, Group, Key, NoKey};

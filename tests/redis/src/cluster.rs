@@ -118,9 +118,9 @@ impl<'a> Cluster<'a> {
         let mut capacities = Vec::new();
         for number in 0..case.groups * case.servers {
             let (group, limits) = (case.group(number / case.servers), case.limits);
-            let capacity = Capacity::new(limits, (number % case.servers).into());
+            let capacity = Capacity::new(&limits, (number % case.servers).into());
             capacities.push(capacity.clone());
-            world.add(move |cx| Node::boot(cx, &group, limits, capacity.clone()));
+            world.add(move |cx| Node::boot(cx, &group, &limits, capacity.clone()));
         }
         Self {
             case,

@@ -25,5 +25,6 @@ fn other_users_cannot_read_new_or_old_files() {
         fs::set_permissions(path, PermissionsExt::from_mode(0o644)).unwrap();
     }
     Journal::open(folder.path(), SMALL).unwrap();
-    assert_eq!(Vec::from_iter(paths().filter(is_shared)), [folder.path().join("authority.crt")]);
+    let shared: Vec<_> = paths().filter(is_shared).collect();
+    assert_eq!(shared, [folder.path().join("authority.crt")]);
 }

@@ -36,7 +36,7 @@ pub struct Capacity {
 
 impl Capacity {
     /// Returns the capacity of the server at this place of its group.
-    pub fn new(limits: Limits, place: usize) -> Self {
+    pub fn new(limits: &Limits, place: usize) -> Self {
         let bytes = Rc::new(Cell::new(limits.disk_bytes.map(|all| all[place % all.len()])));
         Self { bytes, reserve: RESERVE * limits.sizes().piece + UNSCALED_RESERVE, snapshot: 0 }
     }
@@ -89,7 +89,7 @@ impl Syncs {
         &self,
         disk: &dyn Persister,
         capacity: &Capacity,
-        limits: Limits,
+        limits: &Limits,
     ) -> Option<usize> {
         let max_entry = MAX_ENTRY * limits.sizes().piece;
         let bytes: usize = unsynced(disk).map(|at| disk.record(at).len().min(max_entry)).sum();

@@ -54,9 +54,9 @@ pub struct Pace {
 }
 
 impl Pace {
-    pub fn new(limits: Limits) -> Self {
+    pub fn new(limits: &Limits) -> Self {
         Self {
-            limits,
+            limits: *limits,
             stall: None,
             keepalive: Vec::new(),
             delayed: Vec::new(),

@@ -131,7 +131,7 @@ impl Machine {
 }
 
 /// Returns the settings of `kvraft serve`.
-fn config(me: usize, limits: Limits) -> rsm::Config {
+fn config(me: usize, limits: &Limits) -> rsm::Config {
     let options = kvraft_host::Options {
         election_timeout: Duration::from_millis(500),
         has_machine: false,
@@ -161,19 +161,19 @@ fn extension(frontend: &mut dyn Frontend<Server>) -> &mut dyn Extension<Server> 
 }
 
 impl Node {
-    pub fn boot(cx: &mut Cx<'_>, group: &[NodeId], limits: Limits, capacity: Capacity) -> Self {
+    pub fn boot(cx: &mut Cx<'_>, group: &[NodeId], limits: &Limits, capacity: Capacity) -> Self {
         let mut machine = Machine {
             group: group.to_vec(),
-            limits,
+            limits: *limits,
             loopback: VecDeque::new(),
             capacity,
             syncs: Syncs::default(),
             pace: Pace::new(limits),
         };
-        let database_limit = limits.database_limit(cx.me);
+        let (database_limit, lacks_types) = (limits.database_limit(cx.me), limits.lacks_types);
         let server = machine.step(cx, |cx| {
             let ids: Vec<NodeId> = (0..group.len() as u16).map(NodeId::new).collect();
-            let new = if limits.lacks_types { Store::large } else { Store::with_executor };
+            let new = if lacks_types { Store::large } else { Store::with_executor };
             let store = new(limits.max_data.unwrap_or(1 << 30));
             let store = store.with_limits(database_limit.as_slice());
             let sessions = limits.sessions.unwrap_or(MIN_SESSIONS);
@@ -203,7 +203,7 @@ impl Node {
         let (mut with_types, stopwatch) =
             (dispatch.connector(), Box::new(dispatch.driver.stopwatch()));
         let connect = move || {
-            if limits.lacks_types { kvraft_redis::Connection::new(&shared) } else { with_types() }
+            if lacks_types { kvraft_redis::Connection::new(&shared) } else { with_types() }
         };
         let figures = Figures::new(1, Published::default());
         let mut frontend = kvraft_host::simulated_frontend(connect, dispatch, figures, addresses);
@@ -414,7 +414,7 @@ impl Node {
             machine.pace.keepalive = keepalive.filter(|(to, _)| *to != cx.me).collect();
         }
         if let Some(bytes) =
-            machine.syncs.blocking_bytes(cx.disk, &machine.capacity, machine.limits)
+            machine.syncs.blocking_bytes(cx.disk, &machine.capacity, &machine.limits)
         {
             cx.note("waits for a sync", format_args!("of {bytes} bytes"));
             let until = cx.now + machine.limits.time_for(bytes);

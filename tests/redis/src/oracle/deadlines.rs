@@ -23,7 +23,8 @@ pub fn timing(case: &Case) -> Timing {
     // Each new leader loses the uncertainty of the clocks, and each move the way of its parcel.
     let per_leader = round_trip + wrong_by.min(PRECISION_MS);
     let per_move = if crashes.is_empty() { 4 * round_trip } else { PARCEL_WAIT_MS };
-    let lateness = 2 * crashes.len() as i64 * per_leader + case.changes.len() as i64 * per_move;
+    let [outages, moves] = [crashes.len(), case.changes.len()].map(|it| it.cast_signed() as i64);
+    let lateness = 2 * outages * per_leader + moves * per_move;
     Timing { lateness: (!has_tie).then_some(lateness), clock_error: Some(round_trip + wrong_by) }
 }
 
