@@ -1,7 +1,7 @@
 //! A command in two forms, of which the leader chooses one.
 
 use super::calls::{Call, Mode};
-use super::{Command, Response, Store};
+use super::{Command, Response};
 use kvraft_rsm::internal::Envelope;
 use serde::{Deserialize, Serialize};
 
@@ -67,15 +67,5 @@ impl CallOffer {
             matches!(inner, Command::Scan { .. } | Command::All(_) | Command::When { .. })
                 && Self::is_in(inner)
         })
-    }
-}
-
-impl Store {
-    /// Returns whether a request has an offer whose plain form can be wrong in this state.
-    pub(super) fn must_accept_offer(&self, request: &Command) -> bool {
-        CallOffer::is_in(request.split_database().1)
-            && self.databases().any(|(number, values)| {
-                values.collections() > 0 || (number != 0 && !values.is_empty())
-            })
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::command::TimeOfDay;
 use crate::group::{self, GroupOp, Stage, UNANSWERED};
+use crate::offer::CallOffer;
 use crate::snapshot::FirstPart;
 use crate::values::{DATABASE_MARK, ResponseBudget};
 use crate::{Command, Failure, Response, Store, Values, hooks, large};
@@ -16,6 +17,14 @@ impl Store {
     pub fn large(max_data: usize) -> Self {
         let values = Values::with_max_size(usize::MAX);
         Self { values, max_data: Some(max_data), ..Self::default() }
+    }
+
+    /// Returns whether a request has an offer whose plain form can be wrong in this state.
+    fn must_accept_offer(&self, request: &Command) -> bool {
+        CallOffer::is_in(request.split_database().1)
+            && self.databases().any(|(number, values)| {
+                values.collections() > 0 || (number != 0 && !values.is_empty())
+            })
     }
 
     /// Returns the limit of a [`large`](Store::large) store.

@@ -39,7 +39,7 @@ fn feed(server: &Replica<Orders>) -> Feed<Orders, u64, ()> {
 
 fn deliver(server: &Replica<Orders>) -> Result<Vec<u64>, Error> {
     let batch = feed(server).next().wait()?;
-    let keys = batch.iter().map(|(key, _)| *key).collect();
+    let keys = batch.iter().map(|(key, ())| *key).collect();
     get(batch.done());
     Ok(keys)
 }

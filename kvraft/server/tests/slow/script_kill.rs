@@ -1,5 +1,7 @@
 //! Endless scripts at real servers.
 
+#![expect(clippy::disallowed_types, reason = "the servers are real")]
+
 use crate::machine::{
     Client, KillOnDrop, LONG_ELECTION_TIMEOUT, Machine, connect, converse, exchange, run,
     start_new, stop, succeeds, wait_for,
