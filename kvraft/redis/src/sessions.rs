@@ -12,7 +12,6 @@
 //! names, and so did version 0.8.0. For these, a server looks in its replica whether another owner
 //! has used the number.
 
-use crate::draft::words::parse;
 use crate::users::{CurrentUsers, Role, User};
 use kvraft_resp::{Arguments, ErrorReply};
 use kvraft_rsm::{ClientId, MIN_SESSIONS, Seq, SessionId};
@@ -87,7 +86,8 @@ pub struct Name {
 impl Name {
     /// Fails with the text of an error.
     pub fn parse(word: &[u8]) -> Result<Self, &'static str> {
-        let session = parse(word).ok_or(UNKNOWN_SESSION)?;
+        let text = str::from_utf8(word).map_err(|_| UNKNOWN_SESSION)?;
+        let session = text.parse().map_err(|_| UNKNOWN_SESSION)?;
         let digits = word.rsplit(|byte| *byte == b'-').next().unwrap_or_default();
         Ok(Self { session, is_tagged: digits.len() == TAGGED_DIGITS })
     }
