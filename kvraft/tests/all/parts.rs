@@ -2,11 +2,14 @@
 
 mod catch_up;
 
+use crate::blob::Blob;
 use crate::cluster::{
-    Cluster, Gateways, ME, SECOND, SERVERS, boot, gateways, server, start_op, with_pre_vote,
+    Cluster, Gateways, ME, SECOND, SERVERS, boot, gateways, next_finished, server, start_op,
+    with_pre_vote,
 };
 use crate::short_forms::{put, request};
 use crate::sum::{Op, Sum};
+use kvraft::rsm::internal::OfflineState;
 use kvraft::rsm::{
     Actor, ClientMessage, Config, Gateway, Manifest, Message, MessageOf, PartMessage,
 };
@@ -379,4 +382,28 @@ fn a_long_first_part_travels_in_pieces() {
     world.run_for(SECOND);
     let reason = world.node(follower).unwrap().server().stop_reason();
     assert!(reason.is_some_and(|why| why.ends_with("its end is missing")), "{reason:?}");
+}
+
+/// The results of the sessions can have deleted data.
+#[test]
+fn a_backup_drops_the_sessions_of_a_state_in_pieces() {
+    let config = Config { part_bytes: Some(5), ..Config::default() };
+    let mut world = gateways::<Blob>(&SERVERS, &config);
+    world.run_for(2 * SECOND);
+    let session = world.poke(ME, |gateway, _| gateway.open()).unwrap();
+    for _ in 0..1_500 {
+        world.poke(ME, |gateway, cx| gateway.start(cx, session, ()));
+        world.run_for(SECOND / 5);
+        assert!(next_finished(&mut world, ME).is_some());
+    }
+    world.poke(ME, Gateway::save);
+    world.run_for(20 * SECOND);
+    let (saved, _) = world.node(ME).unwrap().server().saved_state().unwrap();
+    assert!(saved.parts > 50, "{saved:?}");
+
+    let part = |number| world.disk(ME).part(saved.set, number).unwrap().into_owned();
+    let first = OfflineState::<Blob>::first_part_for_backup(&part(0)).unwrap();
+    assert!(first.len() < part(0).len());
+    let parts = [first].into_iter().chain((1..saved.parts).map(part));
+    assert_eq!(OfflineState::of_parts(Blob::default(), parts).unwrap().service().0.len(), 1_500);
 }

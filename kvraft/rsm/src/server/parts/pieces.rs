@@ -14,6 +14,10 @@ use std::borrow::Cow;
 /// stay whole: versions without pieces can read them, and nothing longer.
 const MIN_PIECES: usize = 256;
 
+/// The first piece is as long as this many others. Its 16 MiB have all sessions of
+/// [`Once`](crate::Once), so that a backup can drop them.
+const FIRST_PIECES: usize = 64;
+
 /// Begins the first piece. The length of all pieces together follows, in 8 bytes.
 const MARK: &[u8; 8] = b"\xffpieces\n";
 
@@ -60,7 +64,8 @@ impl Pieces {
         }
         let length = (part.len() as u64).to_le_bytes();
         *self = Self { part, saved: 0 };
-        [MARK, &length[..], &self.next(piece_bytes).expect("the part isn't empty")].concat()
+        let first = self.next(FIRST_PIECES * piece_bytes).expect("the part isn't empty");
+        [MARK, &length[..], &first].concat()
     }
 
     /// Returns the next piece, or `None` after the last one.
