@@ -57,8 +57,8 @@ pub fn report_cluster<S: Service>(
         report.notes.extend_from_slice(&latest.doubts);
     } else {
         let mut sentences = vec![format!(
-            "these data directories are no majority of their cluster, so acknowledged writes after \
-             log entry {} may be missing",
+            "these data directories are not a majority of their cluster, so acknowledged writes \
+             after log entry {} may be missing",
             latest.folder.replica.last().index
         )];
         sentences.extend_from_slice(&latest.doubts);

@@ -26,7 +26,8 @@ pub const COMMANDS: &[Entry] = &[
 fn deadlines(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     out.array(words.len() - 1);
     for key in &words[1..] {
-        out.integer(end_ms(db, key).filter(|_| db.has_logged_time()).unwrap_or(-1))?;
+        let end = if db.has_logged_time() { end_ms(db, key) } else { None };
+        out.integer(end.unwrap_or(-1))?;
     }
     Ok(())
 }

@@ -153,7 +153,7 @@ impl Operation {
 
     /// Returns its session and its number, if they are the hub's own.
     pub fn own_number(&self) -> Option<OnceId> {
-        self.number.filter(|_| self.request.once.is_none())
+        if self.request.once.is_none() { self.number } else { None }
     }
 
     pub fn age(&self, now: Instant) -> Duration {

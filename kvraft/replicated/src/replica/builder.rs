@@ -271,7 +271,8 @@ pub fn backup_folders<M: Machine>(
     Ok(report.has_majority)
 }
 
-/// Does what [`backup_folders`] does, but also if the folders are damaged, or are no majority.
+/// Does what [`backup_folders`] does, but also if the folders are damaged, or aren't a
+/// majority.
 /// The report says what is lost.
 #[doc(alias = "data directory")]
 pub fn salvage_folders<M: Machine>(

@@ -67,7 +67,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     #[inline]
     pub(super) fn needs_first_time(&mut self, cx: &mut Cx<'_, S, R>, op: &S::Op) -> bool {
         let Some(level) = S::HOOKS.time_of_day_level else { return false };
-        if self.levels.used() > 0 || S::needs(op) == 0 || !self.ticks.has_driver {
+        if self.levels.used() > 0 || !self.ticks.has_driver || S::needs(op) == 0 {
             return false;
         }
         // The gateway would send a long request again and again.

@@ -136,7 +136,9 @@ pub fn choose_layout(
         None if outdated.is_none() && has_databases(store, operator)? => Layout::Split,
         None => Layout::Strings,
     };
-    if let Some((server, _)) = outdated.filter(|_| layout != Layout::Strings) {
+    if layout != Layout::Strings
+        && let Some((server, _)) = outdated
+    {
         return Err(format!(
             "{server} has a version before 0.5.0, which can't keep whole databases in a group. \
              Upgrade it first"
@@ -197,7 +199,7 @@ fn check_losses(
     let is_independent = options.has_independent_databases
         || store.membership.as_ref().is_some_and(|it| it.plan().has_independent_databases);
     pubsub_databases.retain(|it| *it > layout.first_whole_database());
-    if let Some(database) = pubsub_databases.first().filter(|_| !is_independent) {
+    if !is_independent && let Some(database) = pubsub_databases.first() {
         others.push(format!(
             "clients have used pub/sub in database {database}, but with groups, only database {} \
              has it. {} gives each database its own channels",

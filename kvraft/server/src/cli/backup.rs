@@ -84,8 +84,8 @@ pub struct Backup {
     /// read
     #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["named", "cluster"])]
     folder: Vec<PathBuf>,
-    /// With --folder: if the directories are no majority, files are damaged or a group is missing,
-    /// save what is left, and say what is lost
+    /// With --folder: if the directories aren't a majority, files are damaged or a group is
+    /// missing, save what is left, and say what is lost
     #[arg(long, requires = "folder", conflicts_with = "named")]
     salvage: bool,
     #[command(flatten)]

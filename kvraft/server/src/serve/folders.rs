@@ -49,7 +49,7 @@ pub fn backup_folders<S: Service>(
     Ok(report.has_majority)
 }
 
-/// Does what [`backup_folders`] does, but also if the directories are damaged, or are no
+/// Does what [`backup_folders`] does, but also if the directories are damaged, or aren't a
 /// majority. The report says what is lost.
 ///
 /// # Errors

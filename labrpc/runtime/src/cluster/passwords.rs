@@ -98,7 +98,7 @@ impl Cluster {
     pub fn check_password(&self, hello: &Hello, verdict: Verdict) -> Result<(), String> {
         let difference = self.password_difference(hello, verdict);
         if !self.trusts(hello, verdict) {
-            let difference = difference.filter(|_| hello.offer().is_some());
+            let difference = if hello.offer().is_some() { difference } else { None };
             return Err(explain_missing_proof(hello.from, difference));
         }
         // A removed server must be able to learn of its removal.

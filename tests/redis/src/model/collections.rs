@@ -147,7 +147,7 @@ fn put_back(call: &mut Call, words: &[Bytes]) -> Done {
         [member, _] => call.insert(key, SORTED, member)?,
         _ => call.push(key, row, is(&words[0], "BLPOP"))?,
     };
-    if let Some(deadline) = deadline.filter(|_| is_new) {
+    if is_new && let Some(deadline) = deadline {
         call.expire(key, Expiry::At(deadline.told_again(call.span)));
     }
     Ok(reply)

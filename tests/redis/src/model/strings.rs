@@ -126,12 +126,14 @@ pub fn subtract(call: &mut Call, words: &[Bytes]) -> Done {
     add(call, &words[1], integer(&words[2])?.checked_neg().ok_or("ERR decrement would overflow")?)
 }
 
-/// Clients use only quarters, so two decimals are exact.
-/// Reads a float with up to two decimals and 34 digits before them.
+/// Reads a float with up to 34 digits and two decimals. Clients use only quarters.
 fn hundredths(word: &[u8]) -> Option<i128> {
     let text = str::from_utf8(word).ok()?.replace("e2", "00");
     let (whole, decimals) = text.split_once('.').unwrap_or((&text, ""));
-    format!("{whole}{decimals:0<2}").parse().ok().filter(|_| whole.len() <= 34)
+    if whole.len() > 34 {
+        return None;
+    }
+    format!("{whole}{decimals:0<2}").parse().ok()
 }
 
 pub fn add_float(call: &mut Call, words: &[Bytes]) -> Done {

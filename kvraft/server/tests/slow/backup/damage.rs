@@ -144,7 +144,7 @@ fn name_server(folder: &Path, number: u16) {
 
 /// Returns whether a backup lacks only what the other servers of the three may have.
 fn has_all_of_its_server(report: &BackupReport) -> bool {
-    matches!(&report.losses[..], [loss] if loss.contains("are no majority"))
+    matches!(&report.losses[..], [loss] if loss.contains("are not a majority"))
 }
 
 /// Damages a file, and returns what it has done.
@@ -234,7 +234,7 @@ fn a_damaged_directory_gives_a_state_that_existed_and_admits_each_loss() {
             match backup_folders(&file, &[&bad, &good], Store::default()) {
                 Ok(_) => assert!(take_state() == last, "{context}: the complete one must win"),
                 Err(why) => {
-                    // The two are no majority, and the damaged log may have been the longer one.
+                    // The two are a minority, and the damaged log may have been the longer one.
                     let hides_end = outcome != "complete" && why.contains("number is unknown");
                     let lacks_proof = has_hit("synced") && why.contains("doesn't count");
                     let is_foreign = has_hit("cluster") || is_other_format(&why);

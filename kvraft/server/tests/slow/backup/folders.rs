@@ -308,7 +308,7 @@ fn groups_are_saved_at_every_moment_of_a_move() {
     let named = format!("{} stale unnamed", receivers[0]);
     expect_backup(&machine, &named, 1, &["group 2: stale has an earlier log"]);
     let named = format!("{} stale", receivers[0]);
-    expect_backup(&machine, &named, 1, &["group 2: these data directories are no majority"]);
+    expect_backup(&machine, &named, 1, &["group 2: these data directories are not a majority"]);
 
     // The receiver has the first parcel. The restored store finishes the move.
     expect_backup(&machine, &on_its_way.unwrap(), 0, &["are a majority"]);
