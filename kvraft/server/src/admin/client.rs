@@ -42,6 +42,15 @@ pub fn has_groups(info: &Info) -> bool {
     info.contains_key("plan_version")
 }
 
+/// Returns whether a store takes a server's cluster for one of its groups, which it doesn't know.
+pub fn is_wiped_group(info: &Info) -> bool {
+    number(info, "taken_for_group") == Some(1)
+}
+
+/// Follows the name of such a server in an error.
+pub const HAS_LOST_GROUP: &str = "has lost its data: a store takes it for one of its groups, but it \
+    knows of none. See 'kvraft status'";
+
 /// Returns a number from the answer of a server.
 pub fn number(info: &Info, key: &str) -> Option<u64> {
     info.get(key)?.parse().ok()

@@ -1,6 +1,6 @@
 //! Adds a group. The first join also decides for good whether database 0 is split.
 
-use super::client::{Info, has_groups, number};
+use super::client::{HAS_LOST_GROUP, Info, has_groups, is_wiped_group, number};
 use super::links::{Admin, finish, survey};
 use super::losses::Losses;
 use super::operator::Operator;
@@ -68,6 +68,9 @@ pub(super) fn join(
     let joining = survey(admin, new)?;
     let servers = [&store.servers[..], &joining.servers].concat();
     check_settled(&servers, operator)?;
+    if store.membership.is_none() {
+        check_not_wiped(&store.servers, operator)?;
+    }
     let losses = Losses::find(store, &joining, operator)?;
     if store.membership.is_none() && options.database_0.is_none() {
         return Err(needs_layout(&losses));
@@ -98,6 +101,15 @@ fn check_settled(servers: &[String], operator: &Operator) -> Result<(), String> 
             "the cluster of {server} changes its servers. Start the new one or remove it: see \
              'kvraft status {server}'"
         )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses to found a store on a wiped group of another one. It would serve that store's keys as
+/// missing.
+fn check_not_wiped(servers: &[String], operator: &Operator) -> Result<(), String> {
+    match operator.states(servers).iter().find(|it| it.1.as_ref().is_ok_and(is_wiped_group)) {
+        Some((server, _)) => Err(format!("{server} {HAS_LOST_GROUP}")),
         None => Ok(()),
     }
 }

@@ -7,8 +7,8 @@ mod series;
 mod slots;
 
 use crate::client::{
-    Answer, Client, Failure, Info, Servers, Timeout, has_groups, is_same_cluster, number,
-    parse_info, role,
+    Answer, Client, Failure, HAS_LOST_GROUP, Info, Servers, Timeout, has_groups, is_same_cluster,
+    is_wiped_group, number, parse_info, role,
 };
 use crate::output::{Progress, print_line, warn};
 use crate::spool::{Spool, is_stream};
@@ -43,9 +43,6 @@ const LACKS_DATA: u8 = 3;
 
 const NO_LEADER: &str = "these servers know no leader that answers, so the backup could lack the \
     latest writes. See 'kvraft status'. If a majority is gone for good, use --folder";
-
-const HAS_LOST_GROUP: &str = "has lost its data: a store takes it for one of its groups, but it \
-    knows of none. See 'kvraft status'";
 
 /// The time between two checks of a server.
 const WAIT: Duration = Duration::from_millis(50);
@@ -224,7 +221,7 @@ fn save_store(file: &mut File, backup @ Backup { servers, .. }: &Backup) -> Resu
     if let Some((server, _)) = saved.iter().find(|it| !it.1.contains_key("leader_id")) {
         return Err(Stop::Fail(format!("{server} isn't a kvraft server")));
     }
-    if let Some((server, _)) = saved.iter().find(|it| number(&it.1, "taken_for_group") == Some(1)) {
+    if let Some((server, _)) = saved.iter().find(|it| is_wiped_group(&it.1)) {
         return Err(Stop::Fail(format!("{server} {HAS_LOST_GROUP}")));
     }
     let known: Vec<_> =

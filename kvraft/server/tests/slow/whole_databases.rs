@@ -179,6 +179,8 @@ fn a_wiped_group_serves_no_keys_also_after_a_restart() {
     drop((first, second));
     let second = KillOnDrop(machine.start_group(2, &[]));
     expect_no_service(&machine, 2, "take it for one of theirs");
+    let _third = KillOnDrop(machine.start_group(3, &[]));
+    fails(&format!("{} --whole", machine.join(3, 2)), "has lost its data");
 
     drop(second);
     let backup = format!("backup {} --folder {}", machine.path("backup"), machine.path(2));
