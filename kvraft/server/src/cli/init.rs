@@ -49,25 +49,37 @@ pub fn run(Init { servers, listen, remember_in, access }: &Init) -> Result<(), S
     for folder in remember_in {
         traces.extend(find_trace(folder).map_err(|error| unusable(folder, error))?);
     }
-    if let Some(file) = traces.first() {
+    let answer = if let Some(file) = traces.first() {
         print_line!(
             "{} shows that a cluster has run, so the servers get no new one. If they have lost \
              their data, restore a backup. To begin with an empty store, delete all volumes.",
             file.display()
         )?;
+        Answer::Runs
     } else {
-        allow_founding(&cluster, *listen)?;
-    }
+        allow_founding(&cluster, *listen)?
+    };
+    // A cluster that refuses this command exists too.
     for folder in remember_in {
         let marked = File::create(folder.join(MARKER)).and_then(|file| file.sync_all());
         marked.map_err(|error| unusable(folder, error))?;
     }
-    Ok(())
+    match answer {
+        Answer::Runs => Ok(()),
+        Answer::Refuses(why) => Err(why),
+    }
+}
+
+/// The answer of a cluster that has been founded.
+enum Answer {
+    Runs,
+    Refuses(String),
 }
 
 /// Sends the permit to each server that asks for it, and returns when the cluster answers.
-fn allow_founding(cluster: &MembershipClient, address: SocketAddr) -> Result<(), String> {
-    if !has_answered(cluster)? {
+fn allow_founding(cluster: &MembershipClient, address: SocketAddr) -> Result<Answer, String> {
+    let mut answer = ask(cluster);
+    if answer.is_none() {
         let listener = TcpListener::bind(address);
         let listener = listener.map_err(|error| format!("can't listen at {address}: {error}"))?;
         print_line!("Until their cluster answers, the servers may found a new one.")?;
@@ -77,24 +89,24 @@ fn allow_founding(cluster: &MembershipClient, address: SocketAddr) -> Result<(),
                 let _ = server.write_all(Start::PERMIT);
             }
         });
-        while !has_answered(cluster)? {
-            thread::sleep(PAUSE);
-        }
     }
-    print_line!("The cluster runs.")
+    loop {
+        match answer {
+            Some(Answer::Runs) => return print_line!("The cluster runs.").map(|()| Answer::Runs),
+            Some(refusal) => return Ok(refusal),
+            None => thread::sleep(PAUSE),
+        }
+        answer = ask(cluster);
+    }
 }
 
-/// Returns whether the cluster answers.
-///
-/// # Errors
-/// If a server refuses this command. Its cluster exists, so the permits must end.
-fn has_answered(cluster: &MembershipClient) -> Result<bool, String> {
+fn ask(cluster: &MembershipClient) -> Option<Answer> {
     match cluster.members() {
-        Ok(_) => Ok(true),
+        Ok(_) => Some(Answer::Runs),
         Err(error) if error.unusable_servers().any(Unusable::is_refusal) => {
-            Err(advice::admin(&error))
+            Some(Answer::Refuses(advice::admin(&error)))
         }
-        Err(_) => Ok(false),
+        Err(_) => None,
     }
 }
 

@@ -185,7 +185,11 @@ fn a_cluster_that_refuses_the_password_of_init_gets_no_more_permits() {
     let (address, password) = (Machine::new().address(1), machine.path("password"));
     fs::write(&password, "secret").unwrap();
     let _server = KillOnDrop(machine.start_alone(1, &["--password-file", &password]));
-    fails(&format!("init --listen {address} {}", machine.address(1)), "password");
+    let backups = machine.path("backups");
+    fs::create_dir(&backups).unwrap();
+    let init = format!("init --listen {address} --remember-in {backups} {}", machine.address(1));
+    fails(&init, "password");
+    succeeds(&init, "the servers get no new one");
 }
 
 #[test]
