@@ -16,6 +16,7 @@ use crate::users::{CurrentUsers, Role, User};
 use kvraft_resp::{Arguments, ErrorReply};
 use kvraft_rsm::{ClientId, MIN_SESSIONS, Seq, SessionId};
 use labrpc::Fingerprint;
+use sha1_smol::Sha1;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
@@ -66,7 +67,7 @@ impl<'a> Owner<'a> {
 }
 
 fn hash(id: u64, name: &str) -> u64 {
-    let mut hash = sha1_smol::Sha1::from(id.to_le_bytes());
+    let mut hash = Sha1::from(id.to_le_bytes());
     hash.update(name.as_bytes());
     u64::from_le_bytes(*hash.digest().bytes().first_chunk().expect("SHA-1 has 20 bytes"))
 }
@@ -101,18 +102,24 @@ pub struct Write {
 }
 
 impl Write {
-    /// The retry of a command that blocks may have a shorter timeout, so that doesn't count.
+    /// The retry of a command that blocks may have a shorter timeout, so that doesn't count. The
+    /// retry of a script may have its text in place of its hash.
     pub fn new(number: Seq, database: u8, command: Arguments<'_>, blocks: bool) -> Self {
         let mut digest = Fingerprint::default();
         digest.word(database.into());
         let name = command[0].to_ascii_lowercase();
-        digest.bytes(&name);
+        let script = match (name.as_slice(), command.get(1)) {
+            (b"eval", Some(text)) => Some(Sha1::from(text).digest().to_string().into_bytes()),
+            (b"evalsha", Some(hash)) => Some(hash.to_ascii_lowercase()),
+            _ => None,
+        };
+        digest.bytes(script.as_ref().unwrap_or(&name));
         let is_timeout = |at: usize| match name.as_slice() {
             b"blmpop" | b"bzmpop" => at == 1,
             b"xread" | b"xreadgroup" => command[at - 1].eq_ignore_ascii_case(b"block"),
             _ => at == command.len() - 1,
         };
-        for (at, word) in command.from(0).enumerate().skip(1) {
+        for (at, word) in command.from(0).enumerate().skip(1 + usize::from(script.is_some())) {
             if !(blocks && is_timeout(at)) {
                 digest.word(word.len() as u64);
                 digest.bytes(word);

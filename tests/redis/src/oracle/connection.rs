@@ -429,7 +429,15 @@ impl<'a> Reader<'a, '_> {
 
 /// Returns whether two different commands with `ONCE` have the same session and number.
 fn is_reused(earlier: &[Bytes], later: &[Bytes]) -> bool {
-    earlier.starts_with(&later[..3]) && earlier != later
+    earlier.starts_with(&later[..3])
+        && earlier != later
+        && !is_same_script(&earlier[3..], &later[3..])
+}
+
+/// Returns whether two commands run one of the cases' scripts alike, by its text or by its hash.
+fn is_same_script(one: &[Bytes], other: &[Bytes]) -> bool {
+    let (Ok(spec), Ok(other_spec)) = (Spec::find(one), Spec::find(other)) else { return false };
+    spec.name.starts_with('$') && spec.name == other_spec.name && one[2..] == other[2..]
 }
 
 fn one(step: Step) -> Action {

@@ -108,6 +108,10 @@ fn another_command_under_a_used_number_is_refused() {
             "incrby a 19 -> 19",
             "INCRBY a 19 -> -ERR the session has used this number",
         ]);
+    // A script is the same by its text and by its hash.
+    let [by_text, by_hash] = ["EVAL $append 1 k v", "EVALSHA #append 1 k v"].map(once);
+    let trace = case(&[]).at(0, 1, &format!("SESSION|{by_text}|{by_hash}")).trace();
+    assert!(!trace.contains("-ERR"), "{trace}");
     // Only the timeout of a command that blocks may differ, although its keys look like one.
     let [first, shorter, other] = ["BLPOP 1 9", "BLPOP 1 8", "BLPOP 2 9"].map(once);
     case(&[]).at(0, 1, &format!("RPUSH 1 a b|SESSION|{first}|{shorter}|{other}")).shows(&[
