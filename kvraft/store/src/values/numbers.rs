@@ -55,7 +55,7 @@ impl Decimal {
 
     fn add(self, other: Self) -> Option<Self> {
         // Further decimals would take the room of the digits before the point.
-        let decimals = self.decimals.max(other.decimals).min(DECIMALS + 3);
+        let decimals = self.decimals.max(other.decimals).min(DECIMALS + 1);
         let digits = self.scaled(decimals)?.checked_add(other.scaled(decimals)?)?;
         let shown = decimals.min(DECIMALS);
         Some(Self { digits: Self { digits, decimals }.scaled(shown)?, decimals: shown })

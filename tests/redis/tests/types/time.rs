@@ -103,13 +103,13 @@ fn a_list_that_is_put_back_keeps_its_deadline() {
 fn floats_are_added_exactly() {
     let commands = "SET k 10000000000000000|INCRBYFLOAT k 1|INCRBYFLOAT k -0.125e-1|\
         HINCRBYFLOAT h f 9007199254740993|INCRBYFLOAT n -5e-18|INCRBYFLOAT m 1e300|\
-        SET t 10000000000000001|INCRBYFLOAT t 1e-30";
+        SET t 9000000000000000001|INCRBYFLOAT t 1e-30";
     case(&[]).at(0, 1, commands).shows(&[
         r#"k 1 -> "10000000000000001""#,
         r#"-> "10000000000000000.9875""#,
         r#"-> "9007199254740993""#,
         r#"-> "-0.00000000000000001""#,
         r#"1e300 -> "1000000000000000"#,
-        r#"1e-30 -> "10000000000000001""#,
+        r#"1e-30 -> "9000000000000000001""#,
     ]);
 }
