@@ -6,8 +6,8 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-/// What the file of a backup begins with, in front of its version.
-const BACKUP_START: &[u8; 14] = b"kvraft backup ";
+/// The start of a backup's file, before its version.
+pub const BACKUP_START: &[u8; 14] = b"kvraft backup ";
 
 /// A data directory or a backup that a start wouldn't use.
 enum Ignored {

@@ -242,8 +242,8 @@ impl<M: Testable> Simulation<M> {
         self
     }
 
-    /// Replaces one server in every run, and not only in every third, during the faults. In half of the runs, the
-    /// old server is dead by then.
+    /// Replaces one server in every run, and not only in every third, during the faults. In half of
+    /// the runs, the old server is dead by then.
     pub fn replace_servers(mut self) -> Self {
         self.replaces_servers = true;
         self

@@ -47,8 +47,8 @@ pub struct Hooks<S: Service> {
     // ---- sessions, members and snapshots -----------------------------------------------------
     /// Returns what to send in place of a reply that can't be decoded.
     pub undecodable_reply: fn() -> Option<S::Reply>,
-    /// Describes the first operation of a session, so that the [`Once`](super::Once) directly around
-    /// this service refuses another operation under its number.
+    /// Describes the first operation of a session, so that the [`Once`](super::Once) directly
+    /// around this service refuses another operation under its number.
     pub identify: fn(&S::Op) -> Option<Identity<S::Reply>>,
     /// Returns the addresses that the servers must keep, because other clusters know only these.
     pub fixed_addresses: fn(&S) -> Option<&[String]>,

@@ -4,8 +4,8 @@
 //! logs the [time of day](TimeOfDay), and every database then skips the time that it has missed.
 //!
 //! The clocks of a majority give a range rather than one time, and a database skips only what has
-//! surely passed: from the *latest* time of its last stamp to the *earliest* time now. With a single
-//! time:
+//! surely passed: from the *latest* time of its last stamp to the *earliest* time now. With a
+//! single time:
 //!
 //! 1. Server 3 is down, and the clock of server 2 is an hour behind. The leader logs that time.
 //! 2. A client takes a lock for a minute.

@@ -7,6 +7,7 @@
 use super::error::RestoreError::Incomplete;
 use super::error::{BackupError, RestoreError, system_error};
 use crate::data_dir::JOURNAL;
+use crate::ignored::BACKUP_START;
 use crc32fast::Hasher;
 use kvraft_rsm::internal::OfflineState;
 use kvraft_rsm::{Restore, Service, level_of_state};
@@ -28,6 +29,8 @@ const LATER_HEADER: &[u8; 16] = b"kvraft backup 2\n";
 
 /// The start of a file with the backups of several clusters, which [`fill_folder`] refuses.
 pub const SEVERAL_HEADER: &[u8; 16] = b"kvraft backup 3\n";
+
+const _: () = assert!(matches!(HEADER.first_chunk(), Some(BACKUP_START)));
 
 /// The maximum length of a part, in bytes.
 const MAX_CHUNK: u64 = 1 << 30;

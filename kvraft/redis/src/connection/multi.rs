@@ -99,7 +99,10 @@ impl Connection {
     pub(super) fn restore_settings_if_aborted(&mut self, start: usize) {
         let reply = &self.writer.output[start..];
         let has_run = reply.starts_with(b"*") && !reply.starts_with(b"*-1");
-        let Some(settings) = self.multi.before_exec.take_if(|_| !reply.is_empty()) else { return };
+        if reply.is_empty() {
+            return;
+        }
+        let Some(settings) = self.multi.before_exec.take() else { return };
         if has_run {
             return;
         }

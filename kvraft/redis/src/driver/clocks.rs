@@ -1,9 +1,9 @@
 //! Finds the time of day that the clocks of a majority confirm, and logs it.
 //!
-//! The leader keeps asking the other servers for their clocks. With the answers, it provides
-//! the [`TimeOfDay`] that the store's `calendar.rs` needs after an outage. It also tells each server
-//! by how much its clock is wrong, because servers answer some commands with their own clocks, such
-//! as `EXPIRETIME` in a split database.
+//! The leader keeps asking the other servers for their clocks. With the answers, it provides the
+//! [`TimeOfDay`] that the store's `calendar.rs` needs after an outage. It also tells each server by
+//! how much its clock is wrong, because servers answer some commands with their own clocks, such as
+//! `EXPIRETIME` in a split database.
 
 use crate::shared::{ClockOffset, Shared};
 use kvraft_host::Server;

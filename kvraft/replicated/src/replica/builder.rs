@@ -127,8 +127,8 @@ impl<M: Machine> Builder<M> {
         self
     }
 
-    /// Sets whether this server ends, and refuses to start again, if a majority agrees on a state or
-    /// a reply from which it [differs](crate::Status::difference). The default is true.
+    /// Sets whether this server ends, and refuses to start again, if a majority agrees on a state
+    /// or a reply from which it [differs](crate::Status::difference). The default is true.
     ///
     /// Turn it off only to make a backup from this server when the majority is the wrong side.
     pub fn stop_in_minority(mut self, stop: bool) -> Self {
@@ -143,8 +143,8 @@ impl<M: Machine> Builder<M> {
     /// at each start.
     ///
     /// # Errors
-    /// If an option is invalid, if a port or the folder is in use, or if the state can't be loaded.
-    /// Also if the server has been in the minority, or would begin empty beside data in its folder.
+    /// If an option is invalid, if a port or the data directory is in use, or if the state can't be
+    /// loaded. Also if the server has been in the minority, or would begin empty beside other data.
     pub fn start(self, initial: M) -> Result<Replica<M>, ServerError> {
         let identity = Identity::try_read(&self.options.data);
         let identity = identity.map_err(|error| advice::host(&error.into()))?;
@@ -248,9 +248,9 @@ pub fn restore<M: Machine>(
     filled.map_err(|error| advice::restore(file, &error))
 }
 
-/// Makes a backup from the folders of stopped servers, as when a majority is gone for good. Returns
-/// true: the backup has all answered operations. Operations without an answer may be in it too. The
-/// folders are only read.
+/// Makes a backup from the data directories of stopped servers, as when a majority is gone for
+/// good. Returns true: the backup has all answered operations. Operations without an answer may be
+/// in it too. The directories are only read.
 ///
 /// # Errors
 /// If a folder is in use or of another cluster, if the file exists or can't be written, or if
@@ -271,9 +271,8 @@ pub fn backup_folders<M: Machine>(
     Ok(report.has_majority)
 }
 
-/// Does what [`backup_folders`] does, but also if the folders are damaged, or aren't a
-/// majority.
-/// The report says what is lost.
+/// Does what [`backup_folders`] does, but also if the directories are damaged, or aren't a
+/// majority. The report says what is lost.
 #[doc(alias = "data directory")]
 pub fn salvage_folders<M: Machine>(
     backup: impl AsRef<Path>,

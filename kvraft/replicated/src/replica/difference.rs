@@ -54,8 +54,8 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Notes that a server is in the minority. After a restart, it would otherwise serve its state until
-/// it has compared that again.
+/// Notes that a server is in the minority. After a restart, it would otherwise serve its state
+/// until it has compared that again.
 pub(super) fn mark_folder(folder: &Path, difference: &Difference) {
     let file = folder.join(MARK);
     if let Err(error) = runtime::internal::replace_file(&file, &format!("{difference}\n")) {

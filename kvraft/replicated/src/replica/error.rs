@@ -41,7 +41,8 @@ pub enum Error {
     /// The file of a [backup](crate::Replica::backup) exists, or can't be written.
     Backup(String),
     /// At least this many rows were inserted behind the cursor of a [`Feed`](crate::Feed), or were
-    /// removed before it delivered them. See [`next_despite_skips`](crate::Feed::next_despite_skips).
+    /// removed before it delivered them. See
+    /// [`next_despite_skips`](crate::Feed::next_despite_skips).
     SkippedRows(u64),
 }
 

@@ -55,7 +55,8 @@ fn round_trip<T: Serialize + DeserializeOwned>(
     Ok(decoded)
 }
 
-/// The variants of an `untagged` enum can have the same bytes and types. Those of a `Cow` are equal.
+/// The variants of an `untagged` enum can have the same bytes and types. Those of a `Cow` are
+/// equal.
 #[inline]
 fn is_same_variant<T>(one: &T, other: &T) -> bool {
     discriminant(one) == discriminant(other) || type_name::<T>().contains("::Cow<")

@@ -38,7 +38,8 @@ fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Fails if `stored` has a lost field. `recode` decodes and encodes, and gives `again` for `stored`.
+/// Fails if `stored` has a lost field. `recode` decodes and encodes, and gives `again` for
+/// `stored`.
 pub fn check(
     stored: &[u8],
     buffered: &Buffered,

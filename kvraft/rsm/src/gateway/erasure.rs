@@ -1,4 +1,4 @@
-//! What a gateway does so that deleted data leaves the disks. Its driver decides when.
+//! Lets deleted data leave the disks. The gateway's driver decides when.
 
 use super::stalls::StallCall;
 use super::{Cx, Gateway};

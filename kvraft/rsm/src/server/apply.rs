@@ -134,7 +134,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 None
             }
             Ok(command) => self.apply(cx, command),
-            // Its proposer could decode it, so servers with another version of the program apply it.
+            // Its proposer could decode it, so servers with another version of the program apply
+            // it.
             Err(why)
                 if self.host == Host::Program
                     || self.host != Host::Clerks && S::checks_encoding() =>

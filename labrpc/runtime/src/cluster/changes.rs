@@ -128,8 +128,8 @@ impl Cluster {
         Err(errors::superseded(&self.folder().join(SUPERSEDED_FILE)))
     }
 
-    /// Refuses a folder in which [the above](Self::check_not_founded_again) has happened, unless
-    /// the files of the earlier cluster are back.
+    /// Refuses a data directory whose cluster was [founded again](Self::check_not_founded_again),
+    /// unless the files of the earlier cluster are back.
     pub(super) fn check_not_superseded(&self) -> Result<(), Error> {
         let file = self.folder().join(SUPERSEDED_FILE);
         if !self.standing.has_list && file.exists() {
