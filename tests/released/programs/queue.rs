@@ -1,4 +1,4 @@
-//! A replicated service: a queue of jobs, saved in parts.
+//! A replicated service: a queue of jobs, saved in parts. It has written `data/recording-0.8.0`.
 
 use kvraft::rsm::{ClusterClock, Outcome, Service, Sessions, Stamp};
 use labgob::Bytes;
@@ -66,10 +66,6 @@ impl Service for Queue {
         if let Op::Add { at, .. } = op {
             *at = stamp;
         }
-    }
-
-    fn without_room(&self, op: &Op) -> Option<Answer> {
-        matches!(op, Op::Add { .. }).then_some(Answer::Full)
     }
 
     fn refuses(&self, op: &Op) -> Option<Answer> {

@@ -4,19 +4,17 @@
 
 #[cfg(feature = "appends")]
 pub mod appends;
-pub mod commands;
 pub mod deadline;
 #[cfg(feature = "encoding")]
 pub mod encoding;
 pub mod long;
 pub mod ports;
-mod promise;
 #[cfg(feature = "properties")]
 pub mod properties;
+pub mod released;
 pub mod resp;
 mod scripts;
 pub mod servers;
 mod skip;
 
-pub use promise::Promise;
 pub use skip::skip;

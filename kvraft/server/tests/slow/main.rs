@@ -40,7 +40,6 @@ mod monitoring;
 mod options;
 mod own_service;
 mod program;
-mod programs_of_users_must_compile;
 mod released;
 #[cfg(feature = "types")]
 mod replies;

@@ -1,4 +1,4 @@
-//! The data and command lines of users of released versions. See `tests/released/README.md`.
+//! The data that released versions have stored. See `tests/released/README.md`.
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
@@ -8,6 +8,7 @@ mod collections;
 mod databases;
 #[cfg(feature = "types")]
 mod eviction;
+mod machines;
 #[cfg(feature = "types")]
 mod store;
 
@@ -23,7 +24,6 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use support::deadline;
 use support::ports::{self, free_port};
-use support::{Promise, commands};
 use tempfile::TempDir;
 
 /// A session of `ONCE` in `stopped.tar.gz`.
@@ -54,11 +54,7 @@ const STORE_SAMPLE: Range<u16> = 21_470..21_473;
 /// Unpacks stored data in a new folder.
 fn unpack(name: &str) -> TempDir {
     let folder = TempDir::new().unwrap();
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/data");
-    let mut tar = Command::new("tar");
-    tar.arg("-xf").arg(data.join(name)).arg("-C").arg(folder.path());
-    let output = deadline::output(&mut tar);
-    assert!(output.status.success(), "{output:?}");
+    support::released::unpack(name, folder.path());
     folder
 }
 
@@ -117,8 +113,6 @@ fn check_values(port: u16) {
 
 #[test]
 fn folders_of_stopped_servers() {
-    let _promise =
-        Promise("a new version serves the data of a stopped cluster, and repeats no write");
     let folder = unpack("stopped.tar.gz");
     let port = free_port();
     let servers = start_all(folder.path(), port);
@@ -133,7 +127,6 @@ fn folders_of_stopped_servers() {
 
 #[test]
 fn folders_of_killed_servers() {
-    let _promise = Promise("after a crash, a new version has every acknowledged write once");
     let folder = unpack("killed.tar.gz");
     let port = free_port();
     let servers = start_all(folder.path(), port);
@@ -148,7 +141,6 @@ fn folders_of_killed_servers() {
 
 #[test]
 fn backups() {
-    let _promise = Promise("a new version can restore a backup");
     let folder = unpack("stopped.tar.gz");
     let port = free_port();
     let servers = start_restored(&folder.path().join("backup"), &[port]);
@@ -208,7 +200,6 @@ fn start_restored(backup: &Path, ports: &[u16]) -> Vec<Child> {
 
 #[test]
 fn keys_that_expire() {
-    let _promise = Promise("keys keep the time that they had left, in folders and in backups");
     let folder = unpack("expiry-0.3.0.tar.xz");
     let port = free_port();
     let mut servers = start_restored(&folder.path().join("expiry.backup"), &[port + 3]);
@@ -220,8 +211,6 @@ fn keys_that_expire() {
 
 #[test]
 fn groups_in_the_middle_of_a_move() {
-    let _promise =
-        Promise("groups that were killed while slots moved end the move, and lose nothing");
     let folder = unpack("groups-0.3.0.tar.xz");
     let _lock = reserve(GROUPS_SAMPLE);
     let (port, last) = (GROUPS_SAMPLE.start, GROUPS_SAMPLE.end - 1);
@@ -238,7 +227,6 @@ fn groups_in_the_middle_of_a_move() {
 
 #[test]
 fn backups_of_groups() {
-    let _promise = Promise("a new version can restore a backup with several groups");
     let folder = unpack("groups-0.3.0.tar.xz");
     let port = free_port();
     let servers = start_restored(&folder.path().join("groups.backup"), &[port, port + 1]);
@@ -253,7 +241,6 @@ fn backups_of_groups() {
 
 #[test]
 fn contacts_of_an_added_server() {
-    let _promise = Promise("a server that 0.6.0 has added finds a cluster whose founder is gone");
     let _lock = reserve(CONTACTS_SAMPLE);
     let machine = Machine(unpack("contacts-0.6.0.tar.xz"), CONTACTS_SAMPLE.start);
     let _servers = [2, 3].map(|id| {
@@ -269,7 +256,6 @@ fn contacts_of_an_added_server() {
 
 #[test]
 fn lines_of_the_log() {
-    let _promise = Promise("a line of the log keeps its format and its target");
     let machine = Machine::new();
     let server = machine.start_after("unset RUST_LOG", 1, &machine.address(1), &[]);
     converse(connect(machine.port(1)), "SET a 1\r\n", "+OK\r\n");
@@ -283,8 +269,6 @@ fn lines_of_the_log() {
 
 #[test]
 fn certificates_and_configuration_files() {
-    let _promise =
-        Promise("servers start with the certificates, password and configuration that users have");
     let machine = Machine(unpack("access.tar.gz"), free_port());
     let (port, peers) = (machine.port(1), machine.peers());
     let before = format!("cd '{}'", machine.path(""));
@@ -304,30 +288,4 @@ fn certificates_and_configuration_files() {
     ask(&format!("{login}SET a {}\r\n", "x".repeat(1_000)), "+OK\r\n+OK\r\n");
     ask(&format!("{login}SET b 1\r\n"), "+OK\r\n-OOM");
     servers.into_iter().for_each(stop);
-}
-
-#[test]
-fn command_lines_in_scripts() {
-    for commands in [
-        include_str!("../../../../tests/released/commands/kvraft.txt"),
-        include_str!("../../../../tests/released/commands/kvraft-0.5.0.txt"),
-        #[cfg(feature = "types")]
-        include_str!("../../../../tests/released/commands/kvraft-0.6.0.txt"),
-        #[cfg(feature = "types")]
-        include_str!("../../../../tests/released/commands/kvraft-0.7.0.txt"),
-        #[cfg(feature = "types")]
-        include_str!("../../../../tests/released/commands/kvraft-0.8.0.txt"),
-    ] {
-        commands::check(env!("CARGO_BIN_EXE_kvraft"), env!("CARGO_TARGET_TMPDIR"), commands);
-    }
-}
-
-#[test]
-fn types_keep_their_traits_and_paths() {
-    fn is_send(_: impl Send + std::panic::UnwindSafe) {}
-    let _promise = Promise("a program can prepare what its server needs in another thread");
-    is_send(std::rc::Rc::into_inner(kvraft_server::Shared::new(None, 0)).unwrap());
-    let pattern = kvraft_server::glob::Pattern::new(b"a*").unwrap();
-    assert!(pattern.matches(b"ab"));
-    is_send(pattern);
 }

@@ -28,14 +28,10 @@ fn cargo(folder: &Path, lab: &str, arguments: &[&str]) -> (bool, String) {
 
 /// Writes a solution of the lab `versions` into a folder `src`. In the wrong one, the functions of the lock do nothing.
 pub fn solve(src: &Path, is_correct: bool) {
-    let program =
-        fs::read_to_string(root().join("tests/released/programs/student_since_2024.rs")).unwrap();
-    let (_, code) = program.split_once("use serde").unwrap();
-    let imports = "use lab::{VersionsLab, kvsrv::{Kv, Op, Reply, Rpc, StateMachine}, labgob, labrpc::NodeId};";
-    let solution = format!("{imports}\nuse serde{}", code.split("impl OnceLab").next().unwrap());
+    let solution = include_str!("versions_solution.txt");
     let empty = solution.replace("(&mut self) {\n", "(&mut self) {\n        return;\n");
     fs::create_dir_all(src).unwrap();
-    fs::write(src.join("lib.rs"), if is_correct { solution } else { empty }).unwrap();
+    fs::write(src.join("lib.rs"), if is_correct { solution } else { &empty }).unwrap();
 }
 
 fn zip(folder: &Path, to: &Path) {

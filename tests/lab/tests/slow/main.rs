@@ -1,5 +1,5 @@
-//! Checks for maintainers: of the manual, the workspace's layers, and what users of released versions
-//! have. Plain `cargo test` leaves them out: run `cargo test --test slow`.
+//! Checks for maintainers: of the manual, the workspace's layers, and the data of released
+//! versions. Plain `cargo test` leaves them out: run `cargo test --test slow`.
 
 #[path = "../tools/console.rs"]
 mod console;
@@ -9,13 +9,17 @@ mod handouts;
 mod layers;
 mod links;
 mod packages;
-mod programs_of_users_must_compile;
 mod readmes;
 mod released;
 mod stories;
 mod tour;
 
 use console::lab_with;
-// Included files look for these two in the root.
-use programs_of_users_must_compile::student;
+// An included file looks for this in the root.
 use stories::situations;
+
+/// A recording names the type of its service by this path.
+#[path = "../../../released/programs"]
+mod programs_of_users_must_compile {
+    pub mod queue;
+}

@@ -33,7 +33,6 @@ fn check_contents(folder: &Path, port: u16) {
 
 #[test]
 fn collections_and_a_replaced_server() {
-    let _promise = Promise("a cluster keeps its collections, and a server that was added votes");
     let folder = unpack(SAMPLE);
     let _lock = reserve(MEMBERS_SAMPLE);
     let port = |id: u16| MEMBERS_SAMPLE.start + id - 1;
@@ -51,7 +50,6 @@ fn collections_and_a_replaced_server() {
 
 #[test]
 fn backups_with_collections() {
-    let _promise = Promise("a new version can restore a backup with collections");
     let folder = unpack(SAMPLE);
     let port = free_port();
     let servers = start_restored(&folder.path().join("types.backup"), &[port]);

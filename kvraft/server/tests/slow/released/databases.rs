@@ -24,7 +24,6 @@ fn check_contents(port: u16) {
 
 #[test]
 fn groups_in_the_middle_of_a_copy() {
-    let _promise = Promise("groups that were killed while a database moved lose nothing");
     let (folder, _lock) = (unpack(SAMPLE), reserve(DATABASES_SAMPLE));
     let port = DATABASES_SAMPLE.start;
     let servers = [("1", port), ("2", port + 1)].map(|(name, port)| {
@@ -39,7 +38,6 @@ fn groups_in_the_middle_of_a_copy() {
 
 #[test]
 fn backups_with_whole_databases() {
-    let _promise = Promise("a new version can restore a backup of groups with whole databases");
     let (folder, port) = (unpack(SAMPLE), free_port());
     let servers = start_restored(&folder.path().join("databases.backup"), &[port, port + 1]);
     expect_soon(port, "HGET hash field", "zero");

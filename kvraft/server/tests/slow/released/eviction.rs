@@ -31,7 +31,6 @@ fn check_contents(client: &mut Client) {
 
 #[test]
 fn limits_users_and_a_sentinel_port() {
-    let _promise = Promise("a server keeps the data, the configuration and the users of 0.6.0");
     let (folder, _lock) = (unpack(SAMPLE), reserve(EVICTION_SAMPLE));
     let port = EVICTION_SAMPLE.start;
     let before = format!("cd '{}'", folder.path().display());
@@ -69,7 +68,6 @@ fn limits_users_and_a_sentinel_port() {
 
 #[test]
 fn backups_with_a_limited_database() {
-    let _promise = Promise("a new version can restore a backup of 0.6.0, or one of its databases");
     let (folder, port) = (unpack(SAMPLE), free_port());
     let backup = folder.path().join("eviction.backup");
     let servers = start_restored(&backup, &[port]);

@@ -1,6 +1,6 @@
 //! A killed server of 0.7.0, with its configuration and a directory of `kvraft backup --keep`.
 
-use super::{Promise, STORE_SAMPLE, reserve, start_restored, unpack};
+use super::{STORE_SAMPLE, reserve, start_restored, unpack};
 use crate::groups::expect_soon;
 use crate::machine::{Client, start, stop, succeeds, wait_for};
 use std::fs;
@@ -43,7 +43,6 @@ fn check_keys(client: &mut Client, place: &str) {
 
 #[test]
 fn log_entries_and_spellings() {
-    let _promise = Promise("a server keeps the data, the configuration and the users of 0.7.0");
     let (folder, _lock) = (unpack(SAMPLE), reserve(STORE_SAMPLE));
     let server = start_sample(folder.path());
     expect_soon(PORT + 1, "SENTINEL GET-MASTER-ADDR-BY-NAME shop", &format!("127.0.0.1 {PORT}"));
@@ -71,7 +70,6 @@ fn log_entries_and_spellings() {
 
 #[test]
 fn a_series_of_backups_continues() {
-    let _promise = Promise("`kvraft backup --keep` reads the catalog of 0.7.0");
     let (folder, _lock) = (unpack(SAMPLE), reserve(STORE_SAMPLE));
     let server = start_sample(folder.path());
     let [spared, before_flush, latest] = backups(folder.path()).try_into().unwrap();
@@ -89,7 +87,6 @@ fn a_series_of_backups_continues() {
 
 #[test]
 fn a_backup_from_before_a_flush() {
-    let _promise = Promise("a new version can restore a backup of 0.7.0");
     let (folder, port) = (unpack(SAMPLE), free_port());
     let servers = start_restored(&backups(folder.path())[0], &[port]);
     expect_soon(port, "GET saved:lock", "owner");
