@@ -1,4 +1,4 @@
-//! What the store does with the time of day. `tests/redis` has the servers that provide it.
+//! What the store does with the time of day. `kvraft/server/fuzz` has the servers that provide it.
 
 use kvraft::rsm::{Service, Stamp};
 use kvraft::store::internal::TimeOfDay;

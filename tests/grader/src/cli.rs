@@ -290,7 +290,7 @@ fn hidden_seeds(path: &Path) -> Result<Vec<u64>, String> {
 /// Returns the root of this repository.
 fn root(given: Option<&Path>) -> Result<PathBuf, String> {
     let root = given.unwrap_or(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../..")));
-    if !["Cargo.toml", "Cargo.lock", "tests/judge"].iter().all(|it| root.join(it).exists()) {
+    if !["Cargo.toml", "Cargo.lock", "tests/grader/judge"].iter().all(|it| root.join(it).exists()) {
         let root = root.display();
         return Err(format!("{root} isn't the root of this repository: set it with --tree DIR"));
     }

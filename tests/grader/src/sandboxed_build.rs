@@ -59,7 +59,7 @@ const FOLDERS: [&str; 12] = [
     "tests/harness",
     "tests/scenarios",
     "tests/lab",
-    "tests/judge",
+    "tests/grader/judge",
 ];
 
 /// Compiles submissions in a sandbox.

@@ -16,7 +16,7 @@ const PACKAGES: [(&str, &str); 16] = [
     ("runtime", "labrpc/runtime"),
     ("raft", "raft"),
     ("kvraft", "kvraft"),
-    ("kvraft-rsm", "kvraft/rsm"),
+    ("kvraft-rsm", "kvraft/replicated/engine"),
     ("kvraft-sharding", "kvraft/sharding"),
     ("shardmaster", "shardmaster"),
     ("shardkv", "shardkv"),

@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 const SOLUTIONS: [&str; 9] = [
     "raft/src",
     "kvraft/src",
-    "kvraft/rsm/src",
+    "kvraft/replicated/engine/src",
     "kvraft/sharding/src",
-    "kvraft/store/src",
+    "kvraft/server/store/src",
     "kvraft/groups/src",
     "shardmaster/src",
     "shardkv/src",
@@ -27,8 +27,8 @@ const INTERFACES: [&str; 16] = [
     "raft/src/members.rs",
     "raft/src/types.rs",
     "kvraft/src/kv.rs",
-    "kvraft/rsm/src/config.rs",
-    "kvraft/rsm/src/ids.rs",
+    "kvraft/replicated/engine/src/config.rs",
+    "kvraft/replicated/engine/src/ids.rs",
     "kvraft/sharding/src/lib.rs",
     "shardmaster/src/config.rs",
     "shardmaster/src/op.rs",
@@ -54,7 +54,7 @@ fn permitted(course: &Course) -> Vec<&'static str> {
         paths.push("shardkv/kvsrv/src/reference/rsm.rs");
     }
     if course.gives("lab4a") {
-        paths.extend(["kvraft/rsm/src", "kvraft/src/recorded.rs"]);
+        paths.extend(["kvraft/replicated/engine/src", "kvraft/src/recorded.rs"]);
         paths.extend(["shardmaster/src/lib.rs", "shardmaster/src/master.rs"]);
     }
     if course.gives("lab4a") || course.has("moves") {
@@ -160,9 +160,9 @@ fn the_search_finds_code_and_the_first_pages_of_packages() {
     let solutions = Solutions::read();
     for file in [
         "kvraft/src/client.rs",
-        "kvraft/rsm/src/lib.rs",
+        "kvraft/replicated/engine/src/lib.rs",
         "kvraft/sharding/src/handover.rs",
-        "kvraft/store/src/lib.rs",
+        "kvraft/server/store/src/lib.rs",
         "shardmaster/src/clerk.rs",
     ] {
         let text = fs::read_to_string(root().join(file)).unwrap();

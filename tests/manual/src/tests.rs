@@ -13,8 +13,8 @@ const WITH_PARSER: [(&str, &str); 10] = [
     ("lab", "tests/lab/src/cli.rs"),
     ("mutants", "tests/mutants/src/main.rs"),
     ("playground", "tests/playground/src/main.rs"),
-    ("redis", "tests/redis/src/main.rs"),
-    ("torture", "tests/torture/src/main.rs"),
+    ("redis", "kvraft/server/fuzz/src/main.rs"),
+    ("torture", "kvraft/server/torture/src/main.rs"),
 ];
 
 /// Programs in packages outside the workspace.

@@ -86,7 +86,7 @@ pub fn level(package: &str) -> usize {
 fn package_folder(package: &str) -> Option<&'static str> {
     match package {
         "kvraft-server" | "replicated" => Some("kvraft/server"),
-        "kvraft-redis" => Some("kvraft/redis"),
+        "kvraft-redis" => Some("kvraft/server/redis"),
         "runtime" => Some("labrpc/runtime"),
         _ => None,
     }
@@ -135,7 +135,8 @@ impl Bug {
     pub fn tested_packages(&self) -> Vec<&str> {
         let mut packages =
             vec![if self.package == "replicated" { "kvraft-server" } else { &self.package }];
-        for (folder, package) in [("kvraft/rsm/", "kvraft-rsm"), ("kvraft/store/", "kvraft-store")]
+        for (folder, package) in
+            [("kvraft/replicated/engine/", "kvraft-rsm"), ("kvraft/server/store/", "kvraft-store")]
         {
             if self.files.iter().any(|file| file.starts_with(folder)) {
                 packages.push(package);
@@ -217,7 +218,7 @@ impl Bug {
 }
 
 fn is_for_groups(file: &str) -> bool {
-    file.starts_with("kvraft/store/src/group") || file.starts_with("kvraft/groups")
+    file.starts_with("kvraft/server/store/src/group") || file.starts_with("kvraft/groups")
 }
 
 #[cfg(test)]
@@ -302,8 +303,11 @@ mod tests {
             let text = format!("title: t\nbreaks: b\nsource: s\nexpects: p\n--- a\n+++ b/{file}\n");
             Bug::parse(Path::new("bugs/kvraft/m.patch"), &text).unwrap()
         };
-        assert_eq!(changing("kvraft/rsm/src/lib.rs").tested_packages(), ["kvraft", "kvraft-rsm"]);
-        let bug = changing("kvraft/store/src/group/plan.rs");
+        assert_eq!(
+            changing("kvraft/replicated/engine/src/lib.rs").tested_packages(),
+            ["kvraft", "kvraft-rsm"]
+        );
+        let bug = changing("kvraft/server/store/src/group/plan.rs");
         assert_eq!(bug.tested_packages(), ["kvraft", "kvraft-store"]);
         assert!(bug.only_groups);
     }

@@ -1,4 +1,4 @@
-//! Replays the replies that Redis 7.2 gave to `kvraft/redis/tests/compare.py`, on a real server.
+//! Replays the replies that Redis 7.2 gave to `kvraft/server/redis/tests/compare.py`, on a real server.
 
 mod notation;
 mod reply;
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::io::{BufReader, Write};
 use support::resp::Reply;
 
-const RECORDING: &str = include_str!("../../../redis/tests/replies.txt");
+const RECORDING: &str = include_str!("../../redis/tests/replies.txt");
 
 /// Commands that can't be compared with Redis: the name, why, and the test file that runs it.
 const NOT_COMPARED: &[(&str, &str, &str)] = &[
@@ -82,9 +82,9 @@ fn every_command_has_a_recorded_reply() {
     }
     assert!(
         missing.is_empty(),
-        "kvraft/redis/tests/replies.txt has no successful reply to {missing:?}. Add a template to \
+        "kvraft/server/redis/tests/replies.txt has no successful reply to {missing:?}. Add a template to \
          commands.txt in that folder, or the command to conversations.txt. Then record again, with \
-         Redis 7.2:\n\n    python3 kvraft/redis/tests/compare.py --record REDIS_SERVER\n\n\
+         Redis 7.2:\n\n    python3 kvraft/server/redis/tests/compare.py --record REDIS_SERVER\n\n\
          If Redis has no such command, write a test for it, and add it to NOT_COMPARED."
     );
 }

@@ -1,4 +1,4 @@
-//! Collections, scripts and messages on real servers. `kvraft/redis/tests` compares single commands with Redis, and `tests/redis`
+//! Collections, scripts and messages on real servers. `kvraft/server/redis/tests` compares single commands with Redis, and `kvraft/server/fuzz`
 //! adds faults.
 
 use crate::groups::expect_soon;

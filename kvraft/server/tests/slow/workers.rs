@@ -1,4 +1,4 @@
-//! Workers that share a queue. `tests/redis` has the cases that need several servers.
+//! Workers that share a queue. `kvraft/server/fuzz` has the cases that need several servers.
 
 use crate::machine::{start_new, stop};
 

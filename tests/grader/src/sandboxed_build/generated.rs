@@ -69,7 +69,7 @@ impl SandboxedBuild {
         // The features of `lab` select the scenarios, and a submission need not depend on `lab`.
         dependencies["lab"] = self.real("lab");
         dependencies["judge"] =
-            json!({ "path": self.root.join("tests/judge"), "default-features": false });
+            json!({ "path": self.root.join("tests/grader/judge"), "default-features": false });
         let main = format!(
             "use judge::Catalogue;\nfn main() -> std::process::ExitCode {{\n    judge::main(&{catalogue})\n}}\n"
         );

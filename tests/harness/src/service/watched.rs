@@ -263,7 +263,7 @@ mod tests {
             let names = lines.filter_map(|line| line.strip_prefix("    fn ")?.split('(').next());
             names.map(str::to_string).collect()
         };
-        let service = include_str!("../../../../kvraft/rsm/src/service.rs");
+        let service = include_str!("../../../../kvraft/replicated/engine/src/service.rs");
         assert_eq!(
             methods(include_str!("watched.rs"), "Service for Watched<S> {"),
             methods(service, "pub trait Service: Clone + Debug {")

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The packages whose `lib.rs` has a table of their layers.
-const LAYERED: [&str; 3] = ["kvraft/host", "kvraft/redis", "kvraft/resp"];
+const LAYERED: [&str; 3] = ["kvraft/replicated/host", "kvraft/server/redis", "kvraft/resp"];
 
 /// How many files of a package may all reach each other through imports.
 const MAX_CIRCLE: usize = 10;
@@ -18,8 +18,8 @@ const MAX_CIRCLE: usize = 10;
 const LARGE_CIRCLES: &[(&str, usize)] = &[
     ("labrpc", 22),
     ("labrpc/runtime", 56),
-    ("kvraft/rsm", 37),
-    ("kvraft/store", 37),
+    ("kvraft/replicated/engine", 37),
+    ("kvraft/server/store", 37),
     ("kvraft/groups", 14),
     ("kvraft/replicated", 13),
     ("kvraft/server", 13),
@@ -31,20 +31,20 @@ const LARGE_CIRCLES: &[(&str, usize)] = &[
 
 /// The file of each watched type, the start of its definition, and its most items or fields.
 const MAX_MEMBERS: &[(&str, &str, usize)] = &[
-    ("kvraft/rsm/src/service.rs", "pub trait Service:", 29),
-    ("kvraft/rsm/src/server.rs", "pub struct Server<", 27),
-    ("kvraft/redis/src/connection.rs", "pub struct Connection ", 24),
+    ("kvraft/replicated/engine/src/service.rs", "pub trait Service:", 29),
+    ("kvraft/replicated/engine/src/server.rs", "pub struct Server<", 27),
+    ("kvraft/server/redis/src/connection.rs", "pub struct Connection ", 24),
     ("raft/src/consensus.rs", "pub trait Consensus", 34),
     // The traits between a socket and the gateway.
     ("labrpc/runtime/src/clients/frontend.rs", "pub trait Frontend", 21),
     ("labrpc/runtime/src/clients/extension.rs", "pub trait AdmissionControl", 9),
     ("labrpc/runtime/src/clients/extension.rs", "pub trait Stalls", 8),
     ("labrpc/runtime/src/clients/extension.rs", "pub trait Membership", 2),
-    ("kvraft/host/src/protocol.rs", "pub trait Protocol", 20),
-    ("kvraft/host/src/protocol.rs", "pub struct Hooks", 9),
-    ("kvraft/host/src/dispatch.rs", "pub trait Dispatch", 18),
-    ("kvraft/host/src/metrics.rs", "pub trait Metrics", 4),
-    ("kvraft/host/src/links.rs", "pub trait Links", 6),
+    ("kvraft/replicated/host/src/protocol.rs", "pub trait Protocol", 20),
+    ("kvraft/replicated/host/src/protocol.rs", "pub struct Hooks", 9),
+    ("kvraft/replicated/host/src/dispatch.rs", "pub trait Dispatch", 18),
+    ("kvraft/replicated/host/src/metrics.rs", "pub trait Metrics", 4),
+    ("kvraft/replicated/host/src/links.rs", "pub trait Links", 6),
 ];
 
 /// The names in a path, from the root of the package. That of `lib.rs` is empty.

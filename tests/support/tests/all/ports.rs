@@ -29,7 +29,7 @@ fn a_port_is_not_free_if_its_port_for_servers_is_in_use() {
 #[test]
 fn scripts_stay_below_the_ports_of_the_tests() {
     const MOST_PORTS_OF_A_SCRIPT: u16 = 32;
-    for script in ["kvraft/redis/tests/compare.py", "tests/benches/queues/run"] {
+    for script in ["kvraft/server/redis/tests/compare.py", "tests/benches/queues/run"] {
         let text =
             std::fs::read_to_string(format!("{}/../../{script}", env!("CARGO_MANIFEST_DIR")))
                 .unwrap();

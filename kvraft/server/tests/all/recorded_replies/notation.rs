@@ -19,7 +19,7 @@ pub struct Step<'a> {
 
 impl Display for Step<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "kvraft/redis/tests/replies.txt:{}: {:.1000}", self.line_number, self.line)
+        write!(f, "kvraft/server/redis/tests/replies.txt:{}: {:.1000}", self.line_number, self.line)
     }
 }
 
