@@ -1,123 +1,81 @@
-//! The clerk: repeats a request, always with the same ID, until a server has done it.
-//!
-//! A clerk can't tell a lost request from a lost reply. Its retries make an operation take effect
-//! at least once. The servers' sessions make it take effect at most once.
+//! Lab 3's clerk: [`rsm::Clerk`] with the operations of the key/value store.
 
-use crate::common::{Message, Reply, Request, RequestId};
 use crate::kv::Op;
-use crate::rsm::{ClientId, Seq};
-use labrpc::{Context, Instant, NodeId, Process};
-use std::time::Duration;
+use crate::rsm::{self, ClientId, ClientMessage};
+use crate::server::Message;
+use labrpc::{Context, Instant, NodeId, Process, Wire};
+use std::marker::PhantomData;
 
-/// How long to wait for a reply. A silent server may be down, or a leader without a majority.
-const TIMEOUT: Duration = Duration::from_millis(200);
-
-/// How long to wait after all servers have refused. Asking faster doesn't shorten an election.
-const PAUSE: Duration = Duration::from_millis(50);
-
-/// The clerk of one client. It runs one operation at a time.
-pub struct Clerk {
-    /// The ID of the latest operation.
-    id: RequestId,
-    servers: Vec<NodeId>,
-    /// The position in `servers` of the server that gets the requests. It stays the same between
-    /// operations, so the clerk searches for the leader only after a failure.
-    target: usize,
-    /// How many servers have refused since the last timeout, pause or result.
-    refusals: usize,
-    state: State,
+/// The clerk of one client. It runs one operation at a time, and never gives up. `M` is the message
+/// of the servers' Raft.
+///
+/// A method only starts its operation. A driver passes messages and wakeups to the clerk until it
+/// has a [`reply`](Clerk::reply). In a test, `KvLab` does that: see the [first example](crate).
+#[derive(Clone, Debug)]
+pub struct Clerk<M = raft::Message> {
+    clerk: rsm::Clerk<Op, String>,
+    raft: PhantomData<M>,
 }
 
-enum State {
-    /// No operation has started yet.
-    New,
-    /// The operation has no result yet. At `retry_at`, the clerk asks the next server.
-    Waiting { op: Op, retry_at: Instant },
-    /// The latest operation has this result.
-    Done(String),
-}
-
-impl Clerk {
+impl<M> Clerk<M> {
     /// Creates a clerk.
     #[doc(alias = "MakeClerk")]
-    pub fn new(cx: &mut Context<'_, Message>, servers: &[NodeId]) -> Self {
+    pub fn new(cx: &mut Context<'_, Message<M>>, servers: &[NodeId]) -> Self {
         // The ID must be new even if this client has run before. Otherwise the servers would take
         // its operations for repetitions of old ones. 64 random bits need no coordination.
-        let id = RequestId { client: ClientId::random(cx.rng), seq: Seq::default() };
-        Self { id, servers: servers.to_vec(), target: 0, refusals: 0, state: State::New }
+        let clerk = rsm::Clerk::new(ClientId::random(cx.rng), servers.to_vec());
+        Self { clerk, raft: PhantomData }
     }
 
-    /// Starts an operation. The previous one must have its [reply](Self::reply).
+    /// Starts to read the value of a key.
+    pub fn get(&mut self, cx: &mut Context<'_, Message<M>>, key: &str) {
+        self.start(cx, Op::Get { key: key.into() });
+    }
+
+    /// Starts to set the value of a key.
+    pub fn put(&mut self, cx: &mut Context<'_, Message<M>>, key: &str, value: &str) {
+        self.start(cx, Op::Put { key: key.into(), value: value.into() });
+    }
+
+    /// Starts to append to the value of a key.
+    pub fn append(&mut self, cx: &mut Context<'_, Message<M>>, key: &str, value: &str) {
+        self.start(cx, Op::Append { key: key.into(), value: value.into() });
+    }
+
+    /// Starts an operation.
+    ///
+    /// # Panics
+    /// If the previous operation has no [reply](Self::reply) yet.
     #[doc(alias = "PutAppend")]
-    pub fn start(&mut self, cx: &mut Context<'_, Message>, op: Op) {
-        self.id.seq = self.id.seq.next();
-        self.state = State::Waiting { op, retry_at: cx.now };
-        self.send(cx);
+    pub fn start(&mut self, cx: &mut Context<'_, Message<M>>, op: Op) {
+        self.clerk.start(cx, op);
     }
 
     /// Returns the result of the latest operation, once it has one: the value for a get, and an
     /// empty string for a put or an append.
     pub fn reply(&self) -> Option<&str> {
-        match &self.state {
-            State::Done(value) => Some(value),
-            State::New | State::Waiting { .. } => None,
-        }
-    }
-
-    /// Sends the current operation to the target, and restarts the timer.
-    fn send(&mut self, cx: &mut Context<'_, Message>) {
-        if let State::Waiting { op, retry_at } = &mut self.state {
-            let request = Request { id: self.id, op: op.clone() };
-            cx.send(self.servers[self.target], Message::Request(request));
-            *retry_at = cx.now + TIMEOUT;
-        }
-    }
-
-    fn ask_next_server(&mut self, cx: &mut Context<'_, Message>) {
-        self.target = (self.target + 1) % self.servers.len();
-        self.send(cx);
-    }
-
-    fn on_reply(&mut self, cx: &mut Context<'_, Message>, from: NodeId, reply: Reply) {
-        let State::Waiting { retry_at, .. } = &mut self.state else { return };
-        match reply {
-            // A result is valid whichever server sends it, because it comes from the committed log.
-            Reply::Done { id, value } if id == self.id => {
-                self.state = State::Done(value);
-                self.refusals = 0;
-            }
-            // A late refusal from another server says nothing about the target, which may lead.
-            Reply::NotLeader { id } if id == self.id && from == self.servers[self.target] => {
-                self.refusals += 1;
-                if self.refusals < self.servers.len() {
-                    self.ask_next_server(cx);
-                } else {
-                    *retry_at = cx.now + PAUSE;
-                }
-            }
-            Reply::Done { .. } | Reply::NotLeader { .. } => {}
-        }
+        Some(self.clerk.reply()?.reply())
     }
 }
 
-impl Process for Clerk {
-    type Message = Message;
+impl<M: Wire> Process for Clerk<M> {
+    type Message = Message<M>;
 
-    fn on_message(&mut self, cx: &mut Context<'_, Message>, from: NodeId, message: Message) {
-        if let Message::Reply(reply) = message {
-            self.on_reply(cx, from, reply);
+    fn on_message(&mut self, cx: &mut Context<'_, Message<M>>, from: NodeId, message: Message<M>) {
+        if let Message::Client(ClientMessage::Reply(reply)) = message {
+            self.clerk.on_reply(cx, from, reply);
         }
     }
 
-    fn on_wakeup(&mut self, cx: &mut Context<'_, Message>) {
-        self.refusals = 0;
-        self.ask_next_server(cx);
+    fn on_wakeup(&mut self, cx: &mut Context<'_, Message<M>>) {
+        self.clerk.on_wakeup(cx);
+    }
+
+    fn on_lost(&mut self, cx: &mut Context<'_, Message<M>>, server: NodeId) {
+        self.clerk.on_lost(cx, server);
     }
 
     fn next_wakeup(&self) -> Option<Instant> {
-        match self.state {
-            State::Waiting { retry_at, .. } => Some(retry_at),
-            State::New | State::Done(_) => None,
-        }
+        self.clerk.next_wakeup()
     }
 }

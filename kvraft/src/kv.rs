@@ -1,11 +1,4 @@
 //! The labs' three operations on a key/value store, which maps strings to strings.
-//!
-//! Students implement such a store themselves. The [`store`](crate::store) of this workspace also
-//! has these operations: each [`Op`] converts to a [`Command`](crate::store::Command), and the
-//! [`Response`](crate::store::Response) to a [`Reply`].
-
-#[cfg(feature = "values")]
-mod commands;
 
 use serde::{Deserialize, Serialize};
 

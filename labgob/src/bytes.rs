@@ -48,38 +48,6 @@ enum Contents {
     /// The length, and an array with the bytes and then zeros.
     Short(u8, [u8; SHORT]),
     Long(Arc<[u8]>),
-    Labelled(Arc<Labelled>),
-}
-
-/// Bytes with a label, which reading, comparing and encoding them ignore. The label stays when the
-/// bytes are replaced.
-#[derive(Clone)]
-pub struct Labelled {
-    /// What the owner keeps beside the bytes.
-    pub label: Vec<u8>,
-    /// The bytes that the value stands for.
-    pub bytes: Bytes,
-}
-
-impl Labelled {
-    /// Returns the parts of a value that was made from a `Labelled`.
-    pub fn of(bytes: &Bytes) -> Option<&Self> {
-        let Contents::Labelled(labelled) = &bytes.0 else { return None };
-        Some(labelled)
-    }
-
-    /// Returns the bytes below the label, or all of a value without a label.
-    pub fn bytes_mut(bytes: &mut Bytes) -> &mut Bytes {
-        match bytes {
-            Bytes(Contents::Labelled(labelled)) => &mut Arc::make_mut(labelled).bytes,
-            _ => bytes,
-        }
-    }
-
-    /// Returns a value that equals the bytes, and carries the label.
-    pub fn into_bytes(self) -> Bytes {
-        Bytes(Contents::Labelled(Arc::new(self)))
-    }
 }
 
 impl Deref for Bytes {
@@ -87,13 +55,9 @@ impl Deref for Bytes {
 
     #[inline]
     fn deref(&self) -> &[u8] {
-        let mut contents = &self.0;
-        loop {
-            match contents {
-                Contents::Short(length, bytes) => return &bytes[..usize::from(*length)],
-                Contents::Long(bytes) => return bytes,
-                Contents::Labelled(labelled) => contents = &labelled.bytes.0,
-            }
+        match &self.0 {
+            Contents::Short(length, bytes) => &bytes[..usize::from(*length)],
+            Contents::Long(bytes) => bytes,
         }
     }
 }

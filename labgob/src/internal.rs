@@ -4,10 +4,8 @@
 //! `raft` encodes the term and the length of each entry with the functions for numbers.
 //! `replicated` measures operations that a program may have made too large to encode. `raft` and
 //! `kvraft` mark their later formats with [`NO_NUMBER`]. Servers decode each other's messages
-//! with [`decode_long`]. A snapshot in a message of `raft` is [`Unlimited`], and can be
-//! [`Labelled`].
+//! with [`decode_long`]. A snapshot in a message of `raft` is [`Unlimited`].
 
-pub use crate::bytes::Labelled;
 use crate::decoder::Decoder;
 use crate::{Bytes, Error, decode_prefix, encode_into};
 use bincode::config;

@@ -1,9 +1,7 @@
 //! The interface between Raft, the service above it and the tests. Any Raft can implement it: this
 //! one, a student's, or a broken one.
 
-use crate::members::{Change, ChangeError, Members};
 use crate::types::{Config, Freedom, Index, LogId, NotLeader, ReadId, Status, Term};
-use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister, Wire};
 use std::ops::Range;
 
@@ -23,10 +21,8 @@ use std::ops::Range;
 /// | [`snapshot`](Self::snapshot) | trims the log | `Snapshot` | 2D |
 /// | [`view`](Self::view) | shows vote and log to the tests | | for a grade |
 ///
-/// **You can skip all other methods.** They come after these nine, and their defaults are correct.
-/// Those marked *optional* make a service faster, or adapt the tests. Those marked *for real
-/// servers* add what the program `kvraft` needs: large snapshots, rolling upgrades and membership
-/// changes.
+/// **You can skip the other five methods.** They come after these nine, and their defaults are
+/// correct. They make a service faster, or adapt the tests.
 ///
 /// # Who calls what
 ///
@@ -62,7 +58,7 @@ pub trait Consensus: Sized + Clone {
     /// Starts a server from its disk, which is empty the first time; `Make` in the labs. `peers`
     /// lists all servers of the cluster, this one included, in the same order on every server.
     ///
-    /// Outside the labs: `peers` stays the same after a [membership change](Consensus::change), and
+    /// Outside the labs: `peers` stays the same after a [membership change](crate::Raft::change), and
     /// is empty for a server that such a change has added.
     #[doc(alias = "Make", alias = "Persister", alias = "readPersist")]
     fn boot(cx: &mut Context<'_, Self::Message>, peers: &[NodeId], config: Config) -> Self;
@@ -179,167 +175,6 @@ pub trait Consensus: Sized + Clone {
     /// them don't apply. Grading ignores them. A wrapper must pass this on. Added in version 0.7.0.
     fn freedoms() -> &'static [Freedom] {
         &[]
-    }
-
-    // ---- for real servers: large states, upgrades, latency and memory ------------------------
-
-    /// *For real servers.* Whether [`snapshot_in`](Consensus::snapshot_in) returns snapshots. By
-    /// default, it doesn't.
-    const SHOWS_SNAPSHOTS: bool = false;
-
-    /// *For real servers.* Returns the snapshot in a message, if there is one, and the term of the
-    /// message. By default, returns `None`.
-    ///
-    /// Some services keep their state elsewhere, and a snapshot only names it. Such a service can
-    /// drop the message until it has fetched the state, as if the network had lost the message. It
-    /// can also replace the state, or the snapshot by an earlier one that has the same
-    /// [`members`](Consensus::members). Afterwards, handle or encode the same message: a new one
-    /// with these values would lack the members. Implementations must set
-    /// [`SHOWS_SNAPSHOTS`](Consensus::SHOWS_SNAPSHOTS).
-    fn snapshot_in(message: &mut Self::Message) -> Option<(Term, &mut LogId, &mut Bytes)> {
-        let _ = message;
-        None
-    }
-
-    /// *For real servers.* Returns whether a message may contain entries or a snapshot. During a
-    /// rolling upgrade, a server with the earlier version must not get those that it doesn't
-    /// understand. By default, returns true.
-    fn may_have_entries(message: &Self::Message) -> bool {
-        let _ = message;
-        true
-    }
-
-    /// *For real servers.* Tells the followers what is committed, if this server leads. Otherwise
-    /// they learn it with the next entries or the next heartbeat. Does nothing by default.
-    fn announce_commit(&mut self, cx: &mut Context<'_, Self::Message>) {
-        let _ = cx;
-    }
-
-    /// *For real servers.* Removes the entries that [`Config::snapshot_tail`] has kept, unless this
-    /// server leads and a follower may lack one of them. Does nothing by default.
-    fn drop_tail(&mut self, cx: &mut Context<'_, Self::Message>) {
-        let _ = cx;
-    }
-
-    // ---- for real servers: slow disks --------------------------------------------------------
-
-    /// *For real servers.* Returns whether this Raft stays correct if it takes steps while its
-    /// writes aren't durable: see [`Process`](labrpc::Process::steps_during_sync). By default, it
-    /// doesn't. A wrapper must pass on this method and the next two, or none of them.
-    fn steps_during_sync(&self) -> bool {
-        false
-    }
-
-    /// *For real servers.* Returns whether a message depends on no unsynced write: see
-    /// [`Process::may_leave`](labrpc::Process::may_leave). By default, returns false.
-    fn may_leave(&self, message: &Self::Message, disk: &dyn Persister) -> bool {
-        let _ = (message, disk);
-        false
-    }
-
-    /// *For real servers.* Handles the end of a sync: see
-    /// [`Process::on_synced`](labrpc::Process::on_synced). Does nothing by default.
-    fn on_synced(&mut self, cx: &mut Context<'_, Self::Message>) {
-        let _ = cx;
-    }
-
-    /// *For real servers.* Makes a leader a follower in its term, unless it is the only voter. Does
-    /// nothing by default.
-    fn step_down(&mut self, cx: &mut Context<'_, Self::Message>) {
-        let _ = cx;
-    }
-
-    // ---- for real servers: membership changes ------------------------------------------------
-
-    /// *For real servers.* Returns the cluster's configuration as of the entry `at`, or as of the
-    /// snapshot if that is later. Elections and commits use the configuration as of the last entry.
-    /// Returns `None` before the first [change](Consensus::change), and by default.
-    ///
-    /// The log of a removed server lacks its removal. Once it has learned of that, the
-    /// configuration as of its last entry is one without it.
-    fn members(&self, at: Index) -> Option<&Members> {
-        let _ = at;
-        None
-    }
-
-    /// *For real servers.* Does what [`propose`](Consensus::propose) does, with an entry that also
-    /// changes the configuration. By default, fails with [`ChangeError::Unsupported`].
-    ///
-    /// `version` must be that of the latest configuration, or 0 before the first change. A leader
-    /// learns which followers keep up only after the first call, so repeat a refused change later.
-    fn change(
-        &mut self,
-        cx: &mut Context<'_, Self::Message>,
-        version: u64,
-        change: &Change,
-        command: &[u8],
-    ) -> Result<LogId, ChangeError> {
-        let _ = (cx, version, change, command);
-        Err(ChangeError::Unsupported)
-    }
-
-    /// *For real servers.* Returns this leader, and the followers that have what was committed a
-    /// second ago. The leader measures that from the first call in its term on. By default, returns
-    /// no server.
-    fn keeping_up(&mut self, now: Instant) -> Vec<NodeId> {
-        let _ = now;
-        Vec::new()
-    }
-
-    /// *For real servers.* Begins an election now, without a pre-vote, if this server is a follower
-    /// that votes. This is the last step of `Raft::transfer_leadership`, for a service that has its
-    /// own protocol for transfers. Does nothing by default.
-    fn stand(&mut self, cx: &mut Context<'_, Self::Message>) {
-        let _ = cx;
-    }
-
-    // ---- between `Raft` and `kvraft::rsm`: only a wrapper of `Raft` needs to forward these ---
-
-    /// Replaces the configuration of the snapshot in a message, and returns the old one.
-    #[doc(hidden)]
-    fn replace_list(_message: &mut Self::Message, _list: Option<&Members>) -> Option<Members> {
-        None
-    }
-
-    /// Returns the leader's commit index, if a message has it.
-    #[doc(hidden)]
-    fn commit_in(_message: &Self::Message) -> Option<Index> {
-        None
-    }
-
-    /// Does what [`snapshot`](Consensus::snapshot) does, but the log also keeps the entries from
-    /// `keep_from` on, until the next snapshot, [`trim_tail`](Consensus::trim_tail) or boot.
-    #[doc(hidden)]
-    fn snapshot_keeping(
-        &mut self,
-        cx: &mut Context<'_, Self::Message>,
-        up_to: Index,
-        state: &[u8],
-        _keep_from: Index,
-    ) {
-        self.snapshot(cx, up_to, state);
-    }
-
-    /// Removes the entries that the snapshot covers, except for those from `keep_from` on, and
-    /// those of [`Config::snapshot_tail`]. Without `keep_from`, removes all of them.
-    #[doc(hidden)]
-    fn trim_tail(&mut self, _cx: &mut Context<'_, Self::Message>, _keep_from: Option<Index>) {}
-
-    /// Returns the memory that `Serialize` leaves out, for a recording. It is empty until a
-    /// membership change has been tried, so recordings without one keep their format.
-    #[doc(hidden)]
-    fn rest_of_memory(&self) -> Vec<u8> {
-        Vec::new()
-    }
-
-    /// Completes a server that was decoded from a recording, with the bytes that
-    /// [`rest_of_memory`](Consensus::rest_of_memory) returned.
-    ///
-    /// Recordings have no notices to removed servers, so the server neither sends nor asks for any
-    /// from now on. A server that may be recorded must call this after `boot`, without bytes.
-    #[doc(hidden)]
-    fn resume(&mut self, _rest_of_memory: &[u8]) -> Result<(), labgob::Error> {
-        Ok(())
     }
 }
 

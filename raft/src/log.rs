@@ -29,7 +29,8 @@ pub(crate) struct Log {
     /// The paper's `lastIncludedIndex` and `lastIncludedTerm`.
     last_included: LogId,
     /// The last entry of an earlier snapshot, if all entries after it are kept for a follower that
-    /// gets this snapshot. Recordings lack it, so no write to the disk may depend on it.
+    /// gets this snapshot. Always `None` in the labs. `beyond/recording.rs` doesn't save it, so no
+    /// write to the disk may depend on it.
     #[serde(skip)]
     earlier_snapshot: Option<LogId>,
 }

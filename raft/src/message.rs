@@ -4,7 +4,11 @@
 //! Every message carries its sender's term. The sender's id isn't in the message, because the
 //! network supplies it.
 
-use crate::storage::{Entry, encode_entry};
+mod entries;
+
+pub use entries::{Entries, MalformedEntries};
+
+use crate::beyond::{Members, Rejoin, RejoinReply};
 use crate::types::{Index, LogId, Term};
 use labgob::Bytes;
 use labrpc::{Kind, Wire};
@@ -37,10 +41,25 @@ pub enum Message {
     PreVote(PreVote),
     /// The reply to [`PreVote`].
     PreVoteReply(PreVoteReply),
+
+    // The labs need none of the messages below: see `beyond`.
     /// A server that has lost its disk asks for the present term.
     Rejoin(Rejoin),
     /// The reply to [`Rejoin`].
     RejoinReply(RejoinReply),
+    /// A leader [hands its leadership](crate::Raft::transfer_leadership) to the receiver, which
+    /// starts an election at once.
+    TimeoutNow {
+        /// The leader's term.
+        term: Term,
+    },
+    /// A committed change has [removed](crate::Raft::is_removed) the receiver from the cluster.
+    Removed {
+        /// The sender's term.
+        term: Term,
+        /// The sender's latest committed configuration.
+        members: Members,
+    },
 }
 
 /// The arguments of the `RequestVote` RPC (figure 2).
@@ -158,19 +177,18 @@ pub enum AppendOutcome {
 }
 
 /// The arguments of the `InstallSnapshot` RPC (figure 13). The snapshot is sent whole, not in
-/// chunks. After a membership change, `last` and `state` also encode the cluster's configuration:
-/// read and change them only through [`snapshot_in`](crate::Consensus::snapshot_in).
+/// chunks.
 ///
 /// ```
 /// use raft::{InstallSnapshot, LogId, Message, Term};
 /// let (term, last) = (Term::new(3), LogId::new(2, 600));
-/// let install = InstallSnapshot { term, last, state: b"x = 1, y = 2".into() };
+/// let install = InstallSnapshot { term, last, state: b"x = 1, y = 2".into(), members: None };
 /// assert_eq!(
 ///     format!("{install:?}"),
 ///     r#"InstallSnapshot { term: t3, last: 600@t2, state: b"x = 1, y = 2" }"#,
 /// );
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 #[doc(alias = "InstallSnapshotArgs")]
 pub struct InstallSnapshot {
     /// The leader's term.
@@ -179,6 +197,9 @@ pub struct InstallSnapshot {
     pub last: LogId,
     /// The service's state.
     pub state: Bytes,
+    /// The cluster's configuration as of `last`. `None` until the first membership change, and so
+    /// always in the labs.
+    pub members: Option<Members>,
 }
 
 /// The results of the `InstallSnapshot` RPC (figure 13).
@@ -230,35 +251,6 @@ pub struct PreVoteReply {
     pub granted: bool,
 }
 
-/// Asks for the receiver's term, because the sender has lost its disk: see
-/// [`prepare_to_rejoin`](crate::prepare_to_rejoin).
-///
-/// ```
-/// use raft::{Message, Rejoin, Term};
-/// assert_eq!(Message::Rejoin(Rejoin { number: 6 }).term(), Term::new(0));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Rejoin {
-    /// A random number.
-    pub number: u64,
-}
-
-/// The reply to [`Rejoin`].
-///
-/// ```
-/// use raft::{RejoinReply, Term};
-/// let reply = RejoinReply { term: Term::new(3), number: 6 };
-/// // The receiver goes on in this term, unless another reply has a later one.
-/// assert_eq!(reply.term.next(), Term::new(4));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct RejoinReply {
-    /// The sender's term.
-    pub term: Term,
-    /// The number of the request.
-    pub number: u64,
-}
-
 impl Message {
     /// Returns the sender's term. In a [`PreVoteReply`], that may be the receiver's term. A server
     /// that has lost its disk is in term 0.
@@ -274,6 +266,7 @@ impl Message {
             Self::PreVoteReply(m) => m.term,
             Self::Rejoin(_) => Term::default(),
             Self::RejoinReply(m) => m.term,
+            Self::TimeoutNow { term } | Self::Removed { term, .. } => *term,
         }
     }
 }
@@ -291,6 +284,10 @@ impl fmt::Debug for Message {
             Self::PreVoteReply(m) => m.fmt(f),
             Self::Rejoin(m) => m.fmt(f),
             Self::RejoinReply(m) => m.fmt(f),
+            Self::TimeoutNow { term } => f.debug_struct("TimeoutNow").field("term", term).finish(),
+            Self::Removed { term, members } => {
+                f.debug_struct("Removed").field("term", term).field("members", members).finish()
+            }
         }
     }
 }
@@ -322,6 +319,18 @@ impl fmt::Debug for AppendEntriesReply {
     }
 }
 
+impl fmt::Debug for InstallSnapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { term, last, state, members } = self;
+        let mut fields = f.debug_struct("InstallSnapshot");
+        fields.field("term", term).field("last", last).field("state", state);
+        if let Some(members) = members {
+            fields.field("members", members);
+        }
+        fields.finish()
+    }
+}
+
 impl Wire for Message {
     fn kind(&self) -> Kind {
         match self {
@@ -329,12 +338,14 @@ impl Wire for Message {
             | Self::AppendEntries(_)
             | Self::InstallSnapshot(_)
             | Self::PreVote(_)
-            | Self::Rejoin(_) => Kind::Request,
+            | Self::Rejoin(_)
+            | Self::TimeoutNow { .. } => Kind::Request,
             Self::RequestVoteReply(_)
             | Self::AppendEntriesReply(_)
             | Self::InstallSnapshotReply(_)
             | Self::PreVoteReply(_)
-            | Self::RejoinReply(_) => Kind::Reply,
+            | Self::RejoinReply(_)
+            | Self::Removed { .. } => Kind::Reply,
         }
     }
 
@@ -363,128 +374,5 @@ impl Wire for Message {
     /// elect it without the entry, which may be committed.
     fn may_precede_sync(&self) -> bool {
         matches!(self, Self::AppendEntries(_))
-    }
-}
-
-/// Consecutive log entries, encoded in one buffer. The leader copies them from its disk, and
-/// followers copy them to their disks, without encoding them again.
-///
-/// ```
-/// use raft::{Entries, Term};
-/// let mut entries = Entries::default();
-/// entries.push(Term::new(2), b"x = 1");
-/// entries.push(Term::new(3), b"x = 2");
-/// let terms: Vec<Term> = entries.iter().map(|entry| entry.unwrap().term).collect();
-/// assert_eq!(terms, [Term::new(2), Term::new(3)]);
-/// ```
-#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Entries {
-    count: u32,
-    #[serde(with = "byte_string")]
-    bytes: Vec<u8>,
-}
-
-/// Serializes a `Vec<u8>` as one byte string instead of a sequence of numbers.
-mod byte_string {
-    use labgob::Bytes;
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    pub fn serialize<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_bytes(bytes)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
-        Bytes::deserialize(from).map(|bytes| bytes.to_vec())
-    }
-}
-
-/// The error for [`Entries`] whose bytes can't be decoded.
-///
-/// ```
-/// use raft::{Entries, MalformedEntries};
-/// // The message says that there is one entry, but has no bytes for it.
-/// let entries: Entries = labgob::decode(&[1, 0]).unwrap();
-/// assert_eq!(entries.len(), 1);
-/// assert_eq!(entries.iter().next(), Some(Err(MalformedEntries)));
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MalformedEntries;
-
-impl Entries {
-    /// Returns the number of entries. In a malformed message it may be wrong.
-    pub fn len(&self) -> usize {
-        self.count as usize
-    }
-
-    /// Returns whether there are no entries.
-    pub fn is_empty(&self) -> bool {
-        self.count == 0
-    }
-
-    /// Appends an entry.
-    pub fn push(&mut self, term: Term, command: &[u8]) {
-        let mut record = Vec::with_capacity(command.len() + 9);
-        encode_entry(term, command, &mut record);
-        self.push_record(&record);
-    }
-
-    /// Appends an encoded entry, as it is on disk.
-    #[inline]
-    pub(crate) fn push_record(&mut self, record: &[u8]) {
-        self.count += 1;
-        labgob::internal::encode_number(record.len() as u64, &mut self.bytes);
-        self.bytes.extend_from_slice(record);
-    }
-
-    pub(crate) fn reserve(&mut self, bytes: usize) {
-        self.bytes.reserve(bytes);
-    }
-
-    /// Returns the maximum size of the entries in bytes after `record` is pushed.
-    pub(crate) fn size_with(&self, record: &[u8]) -> usize {
-        self.bytes.len() + 9 + record.len() // The encoded length takes up to nine bytes.
-    }
-
-    /// Iterates over the entries in order. If the bytes are malformed, the last item is an error.
-    pub fn iter(&self) -> impl Iterator<Item = Result<Entry<'_>, MalformedEntries>> {
-        let (mut rest, mut left) = (&self.bytes[..], self.count);
-        std::iter::from_fn(move || {
-            if left == 0 {
-                // Bytes after the last entry are an error too.
-                return (!std::mem::take(&mut rest).is_empty()).then_some(Err(MalformedEntries));
-            }
-            left -= 1;
-            let entry = split_entry(&mut rest);
-            if entry.is_err() {
-                (rest, left) = (&[], 0);
-            }
-            Some(entry)
-        })
-    }
-}
-
-#[inline]
-fn split_entry<'a>(rest: &mut &'a [u8]) -> Result<Entry<'a>, MalformedEntries> {
-    let (len, after) = labgob::internal::decode_number(rest).ok_or(MalformedEntries)?;
-    let len = usize::try_from(len).map_err(|_| MalformedEntries)?;
-    let (record, after) = after.split_at_checked(len).ok_or(MalformedEntries)?;
-    *rest = after;
-    Entry::decode(record).ok_or(MalformedEntries)
-}
-
-/// Shows at most four entries.
-impl fmt::Debug for Entries {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut list = f.debug_list();
-        for entry in self.iter().take(4) {
-            match entry {
-                Ok(entry) => list.entry(&entry),
-                Err(malformed) => list.entry(&malformed),
-            };
-        }
-        if self.count > 4 {
-            list.entry(&format_args!("… {} in all", self.count));
-        }
-        list.finish()
     }
 }

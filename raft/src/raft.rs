@@ -6,28 +6,18 @@
 //! term.
 
 mod interface;
-mod internal;
-mod operations;
 
-pub use operations::TransferError;
-
-use crate::consensus::Consensus;
+use crate::beyond::rejoin::Rejoining;
 use crate::election::{Candidate, PreCandidate};
 use crate::message::Message;
 use crate::node::{Cx, Node};
-use crate::rejoin::Rejoining;
 use crate::replication::Leader;
-use crate::snapshot::take_configuration;
-use crate::storage::Forgotten;
 use crate::types::{NotLeader, Term};
 use crate::validation::InvalidMessage;
 use labrpc::{Kind, NodeId, Wire};
 use serde::{Deserialize, Serialize};
 
-/// Stands for a server that this one doesn't know yet. Its requests need no slot.
-const NO_SLOT: usize = usize::MAX;
-
-/// A Raft server: the reference implementation of [`Consensus`].
+/// A Raft server: the reference implementation of [`Consensus`](crate::Consensus).
 ///
 /// ```
 /// use labrpc::{ManualDriver, NodeId};
@@ -45,16 +35,16 @@ const NO_SLOT: usize = usize::MAX;
 ///     Some(Applied::Command { id: LogId::new(1, 1), command: b"x = 1" }),
 /// );
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raft {
-    node: Node,
-    role: Role,
+    pub(crate) node: Node,
+    pub(crate) role: Role,
 }
 
 /// The three states of figure 4, and two others: pre-candidates exist only with `Config::pre_vote`,
 /// and a server is `Rejoining` after it has lost its disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-enum Role {
+pub(crate) enum Role {
     Follower,
     PreCandidate(PreCandidate),
     Candidate(Candidate),
@@ -67,7 +57,7 @@ impl Raft {
 
     /// "Discovers current leader or new term" (figure 4). Adopts `term` if it is later. A leader
     /// can also step down within its term.
-    fn become_follower(&mut self, cx: &mut Cx<'_>, term: Term) {
+    pub(crate) fn become_follower(&mut self, cx: &mut Cx<'_>, term: Term) {
         let node = &mut self.node;
         if term > node.term() {
             node.set_term_and_vote(cx, term, None);
@@ -120,7 +110,7 @@ impl Raft {
         }
     }
 
-    fn become_candidate(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn become_candidate(&mut self, cx: &mut Cx<'_>) {
         let node = &mut self.node;
         let term = node.term().next();
         node.set_term_and_vote(cx, term, Some(node.me));
@@ -151,26 +141,10 @@ impl Raft {
         &mut self,
         cx: &mut Cx<'_>,
         from: NodeId,
-        mut message: Message,
+        message: Message,
     ) -> Result<(), InvalidMessage> {
-        // After a membership change, a snapshot comes with the cluster's configuration. Without
-        // it, the message is the one of figure 13.
-        let configuration = take_configuration(&mut message);
-        if self.handle_removal(cx, from, &message, configuration.as_ref()) {
-            return Ok(());
-        }
-        let slot = match self.node.validate(from, &message)? {
-            Some(slot) => slot,
-            // Before a restart, this server may have asked one that is in none of its
-            // configurations.
-            None if message.kind() == Kind::Reply || matches!(message, Message::Rejoin(_)) => {
-                return Ok(());
-            }
-            None => NO_SLOT,
-        };
-        if self.handle_rejoin(cx, from, slot, &message) {
-            return Ok(());
-        }
+        // In the labs, this only validates the message, and finds its sender among the peers.
+        let Some(slot) = self.admit(cx, from, &message)? else { return Ok(()) };
         let term = message.term();
         // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert
         // to follower" (figure 2, rules for all servers). A pre-vote must not change the term.
@@ -193,9 +167,6 @@ impl Raft {
                     if candidate.has_won(&self.node) {
                         self.become_leader(cx);
                     }
-                } else if is_current && reply.granted && self.node.leader == Some(from) {
-                    // The leader transfers its leadership: see `replication/transfer.rs`.
-                    self.stand(cx);
                 }
             }
             Message::AppendEntries(request) => {
@@ -213,7 +184,7 @@ impl Raft {
                 if is_current {
                     self.recognise_leader(cx, from)?;
                 }
-                self.node.on_install_snapshot(cx, from, &request, configuration)?;
+                self.node.on_install_snapshot(cx, from, &request)?;
             }
             Message::InstallSnapshotReply(reply) => {
                 if let (true, Role::Leader(leader), Some(matched)) =
@@ -226,35 +197,15 @@ impl Raft {
             Message::PreVoteReply(reply) if is_current && reply.granted => {
                 self.on_pre_vote_granted(cx, slot);
             }
-            Message::PreVoteReply(_) | Message::Rejoin(_) | Message::RejoinReply(_) => {}
+            Message::TimeoutNow { .. } if is_current && self.node.leader == Some(from) => {
+                self.timeout_now(cx);
+            }
+            Message::PreVoteReply(_) | Message::TimeoutNow { .. } => {}
+            Message::Rejoin(_) | Message::RejoinReply(_) | Message::Removed { .. } => {
+                unreachable!("`admit` has handled {message:?}")
+            }
         }
         Ok(())
-    }
-
-    /// Handles a message if this server or its sender has lost its disk. Returns whether it has.
-    fn handle_rejoin(
-        &mut self,
-        cx: &mut Cx<'_>,
-        from: NodeId,
-        slot: usize,
-        message: &Message,
-    ) -> bool {
-        match (message, &mut self.role) {
-            (Message::RejoinReply(reply), Role::Rejoining(rejoining)) => {
-                if let Some(term) = rejoining.on_reply(slot, reply) {
-                    self.node.hard_state.forgotten = Forgotten::Before(term);
-                    self.become_follower(cx, term);
-                    self.node.await_leader(cx);
-                }
-            }
-            (Message::RejoinReply(_), _) | (_, Role::Rejoining(_)) => {}
-            (Message::Rejoin(request), _) => {
-                self.node.acknowledged.on_new_disk(slot);
-                self.node.on_rejoin(cx, from, request);
-            }
-            _ => return false,
-        }
-        true
     }
 
     fn on_pre_vote_granted(&mut self, cx: &mut Cx<'_>, slot: usize) {
@@ -282,12 +233,12 @@ impl Raft {
     }
 
     /// Returns the error for a request that only the leader can handle.
-    fn not_leader(&self) -> NotLeader {
-        NotLeader { leader: self.node.leader.filter(|_| !self.node.leader_lost) }
+    pub(crate) fn not_leader(&self) -> NotLeader {
+        NotLeader { leader: if self.node.leader_lost { None } else { self.node.leader } }
     }
 
     /// Asserts the invariants that hold between two steps.
-    fn check(&self) {
+    pub(crate) fn check(&self) {
         let Node { me, log, commit_index, last_applied, leader, hard_state, .. } = &self.node;
         log.check();
         let (last, covered) = (log.last(), log.last_included());
@@ -321,6 +272,6 @@ fn name_of_stale(message: &Message) -> &'static str {
         Message::InstallSnapshotReply(_) => "stale snapshot reply",
         Message::PreVote(_) => "stale pre-vote request",
         Message::PreVoteReply(_) => "stale pre-vote",
-        Message::Rejoin(_) | Message::RejoinReply(_) => unreachable!("they are handled before"),
+        _ => "stale message",
     }
 }

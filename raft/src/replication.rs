@@ -26,6 +26,13 @@
 //!   discarded the entries that the follower needs. With a `Config::snapshot_tail` above 0, this is
 //!   rare.
 //!
+//! Two timers belong to each follower: the next message is due at `resend`, and the leader stops
+//! waiting for a reply at `give_up`. If an append with entries is lost:
+//!
+//! 1. Until `give_up`, the leader sends only heartbeats. The entries may still be on their way.
+//! 2. It then sends the entries again, and notes that in `resent`.
+//! 3. If the next `give_up` passes too, it goes back to probing.
+//!
 //! Large entries and snapshots can be on their way for seconds. Meanwhile, heartbeats tell the
 //! follower that the leader is alive. The leader waits longer for the reply, and sends no further
 //! entries while more than `IN_FLIGHT_LIMIT` bytes of them are on their way.
@@ -34,21 +41,19 @@
 //! without entries at `matchIndex`, which also carries the commit index. The reply to a heartbeat
 //! tells the leader nothing new and triggers no further message.
 
-mod changes;
-mod progress;
+pub(crate) mod progress;
 mod rounds;
-mod transfer;
 
+use crate::beyond::changes::last_for;
+use crate::beyond::transfer::Transfer;
 use crate::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Entries, Message};
-use crate::node::{Cx, Node, Timers};
+use crate::node::{Cx, NEVER, Node, Timers};
 use crate::read::Reads;
 use crate::storage;
 use crate::types::{COMMAND_LIMIT, Config, Index, LogId, Term};
 use crate::validation::InvalidMessage;
-use changes::last_for;
 use progress::{Append, Progress, ProgressState, total_bytes};
 use serde::{Deserialize, Serialize};
-use transfer::Transfer;
 
 /// How much memory a leader keeps for the next proposal.
 const KEPT_BYTES: usize = 64 << 10;
@@ -57,24 +62,35 @@ const KEPT_BYTES: usize = 64 << 10;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Leader {
     /// The leader's knowledge about each follower, by slot.
-    followers: Vec<Progress>,
+    pub followers: Vec<Progress>,
     pub reads: Reads,
     /// A buffer for the entry that is proposed. It is empty between steps.
     #[serde(skip)]
     record: Vec<u8>,
     #[serde(skip)]
-    transfer: Option<Transfer>,
+    pub transfer: Option<Transfer>,
 }
 
 impl Leader {
     /// "Upon election: send initial empty `AppendEntries` RPCs (heartbeat) to each server" (figure
     /// 2). What the leader knew about its followers in an earlier term may no longer be true.
     pub fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
-        let reads = Reads::new(0);
-        let mut leader = Self { followers: Vec::new(), reads, record: Vec::new(), transfer: None };
+        let mut leader = Self {
+            followers: vec![Progress::UNKNOWN; node.peers.len()],
+            reads: Reads::new(node.peers.len()),
+            record: Vec::new(),
+            transfer: None,
+        };
         node.timers.replied.fill(cx.now);
         node.timers.lags.clear();
-        leader.update_followers(node, cx);
+        for slot in 0..node.peers.len() {
+            if node.configurations.is_member(slot) {
+                // "`nextIndex`: initialized to leader last log index + 1" (figure 2).
+                leader.probe(node, cx, slot, node.log.last().index);
+            } else {
+                node.timers.resend[slot] = NEVER;
+            }
+        }
         leader
     }
 
@@ -91,6 +107,8 @@ impl Leader {
         self.record.clear();
         self.record.shrink_to(KEPT_BYTES);
         cx.note("proposed", format_args!("{id}, {bytes} bytes"));
+        // A single server is a majority by itself. A real server's earlier entries may also have
+        // become durable since a follower acknowledged them: see `Node::last_durable`.
         if node.quorum() == 1 || self.followers.iter().any(|it| it.match_index > node.commit_index)
         {
             self.maybe_commit(node, cx);
@@ -118,7 +136,7 @@ impl Leader {
     }
 
     /// Sends new commands, and starts a round for new reads.
-    fn send_batch(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
+    pub fn send_batch(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
         for slot in 0..self.followers.len() {
             self.maybe_append(node, cx, slot);
         }
@@ -143,7 +161,7 @@ impl Leader {
 
     /// Asks whether the logs agree up to `prev`, or up to the earliest known entry if the leader
     /// has discarded `prev`.
-    fn probe(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize, prev: Index) {
+    pub fn probe(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize, prev: Index) {
         let prev = node.log.id_at(prev).unwrap_or_else(|| node.log.earliest());
         send_append(node, cx, slot, prev, 0, self.news(node));
         self.followers[slot].state = ProgressState::Probing { prev: prev.index };
@@ -154,9 +172,9 @@ impl Leader {
         self.followers[slot].state = ProgressState::Installing;
     }
 
-    /// Sends an append without entries that carries the current round. This append replaces the
-    /// next heartbeat or probe, but doesn't delay the retry of entries or of a snapshot.
-    fn send_round(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
+    /// Sends an append without entries, which also carries the current round of `read`. It replaces
+    /// the next heartbeat or probe, but doesn't delay the retry of entries or of a snapshot.
+    fn send_heartbeat(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
         let follower = &self.followers[slot];
         match follower.state {
             ProgressState::Probing { prev } => return self.probe(node, cx, slot, prev),
@@ -199,7 +217,7 @@ impl Leader {
     pub fn on_wakeup(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
         self.maybe_give_up_transfer(node, cx);
         self.send_batch(node, cx);
-        self.maybe_resend_round(node, cx);
+        self.maybe_resend_heartbeat(node, cx);
         for slot in 0..self.followers.len() {
             if node.timers.resend[slot] <= cx.now {
                 self.resend(node, cx, slot);
@@ -210,7 +228,7 @@ impl Leader {
     fn resend(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
         if node.timers.give_up[slot] > cx.now {
             // Entries or a snapshot may still be on their way.
-            return self.send_round(node, cx, slot);
+            return self.send_heartbeat(node, cx, slot);
         }
         let Progress { match_index, state } = &mut self.followers[slot];
         let match_index = *match_index;

@@ -1,8 +1,6 @@
 //! Log compaction (lab 2D; section 7).
 
-use crate::encodings::{attach_configuration, detach_configuration};
 use crate::log::Log;
-use crate::members::Members;
 use crate::message::{InstallSnapshot, InstallSnapshotReply, Message};
 use crate::node::{Cx, Node};
 use crate::storage;
@@ -50,13 +48,10 @@ impl Node {
         let (last, state) = storage::read_snapshot(cx.disk).expect("a trimmed log has a snapshot");
         let (state, bytes) = (Bytes::from(state), state.len());
         cx.note("sent snapshot", format_args!("up to {last} to {}", self.peers[slot]));
-        let request = InstallSnapshot { term: self.term(), last, state };
+        let members = self.configurations.at(last.index).cloned();
+        let request = InstallSnapshot { term: self.term(), last, state, members };
         self.await_reply(cx, slot, self.config.heartbeat, bytes);
-        let mut message = Message::InstallSnapshot(request);
-        if let Some(configuration) = self.configurations.at(last.index) {
-            put_configuration(&mut message, configuration);
-        }
-        cx.send(self.peers[slot], message);
+        cx.send(self.peers[slot], Message::InstallSnapshot(request));
     }
 
     /// Handles an `InstallSnapshot` RPC (figure 13, receiver implementation).
@@ -65,7 +60,6 @@ impl Node {
         cx: &mut Cx<'_>,
         from: NodeId,
         request: &InstallSnapshot,
-        configuration: Option<Members>,
     ) -> Result<(), InvalidMessage> {
         let matched = if request.term < self.term() {
             None
@@ -77,7 +71,7 @@ impl Node {
             // Terms never decrease along a log, and every leader has all committed entries.
             return Err(InvalidMessage::ConflictWithCommitted);
         } else {
-            self.install(cx, request, configuration);
+            self.install(cx, request);
             Some(request.last.index)
         };
         let reply = InstallSnapshotReply { term: self.term(), matched };
@@ -85,15 +79,10 @@ impl Node {
         Ok(())
     }
 
-    fn install(
-        &mut self,
-        cx: &mut Cx<'_>,
-        request: &InstallSnapshot,
-        configuration: Option<Members>,
-    ) {
+    fn install(&mut self, cx: &mut Cx<'_>, request: &InstallSnapshot) {
         let last = request.last;
         // The snapshot is written before the log that it replaces is dropped: see `storage`.
-        storage::save_snapshot(cx.disk, last, configuration.as_ref(), &request.state);
+        storage::save_snapshot(cx.disk, last, request.members.as_ref(), &request.state);
         if self.log.term_at(last.index) == Some(last.term) {
             // "If existing log entry has same index and term as snapshot's last included entry,
             // retain log entries following it and reply": they may have been acknowledged.
@@ -107,22 +96,8 @@ impl Node {
             self.log = Log::new(last.index.next(), last);
             self.drop_configurations(last.index);
         }
-        self.on_snapshot(last.index, configuration);
+        self.on_snapshot(last.index, request.members.clone());
         self.commit_up_to(cx, last.index);
         cx.note("installed snapshot", format_args!("up to {last}"));
     }
-}
-
-/// Adds the cluster's configuration to a message, if that has a snapshot.
-pub(crate) fn put_configuration(message: &mut Message, members: &Members) {
-    if let Message::InstallSnapshot(request) = message {
-        attach_configuration(members, &mut request.last, &mut request.state);
-    }
-}
-
-/// Undoes [`put_configuration`], and returns the configuration.
-#[inline]
-pub(crate) fn take_configuration(message: &mut Message) -> Option<Members> {
-    let Message::InstallSnapshot(request) = message else { return None };
-    detach_configuration(&mut request.last, &mut request.state)
 }

@@ -6,7 +6,7 @@
 //! | record *i* | entry *i*: its term, then the command | [`encode_entry`] |
 //! | snapshot | the last entry that it covers, then the service's state | [`save_snapshot`] |
 //!
-//! Each of the three can begin with a configuration of the cluster: see `encodings`.
+//! Each of the three can begin with a configuration of the cluster: see `beyond/codec.rs`.
 //!
 //! # The order of writes
 //!
@@ -28,9 +28,9 @@
 //! `commitIndex` and `lastApplied` are not written. After a restart the service first gets the
 //! snapshot, if there is one. Later entries follow when a leader says that they are committed.
 
-use crate::encodings::{has_configuration, split_configuration, write_configuration};
+use crate::beyond::codec::{has_configuration, split_configuration, write_configuration};
+use crate::beyond::members::Members;
 use crate::log::Log;
-use crate::members::Members;
 use crate::types::{Config, Index, LogId, Term};
 use labrpc::{NodeId, Persister};
 use serde::{Deserialize, Serialize};

@@ -28,6 +28,9 @@ pub(crate) enum InvalidMessage {
     EntryFromLaterTerm,
     /// The entries can't be decoded, or their terms decrease.
     MalformedEntries,
+    /// No leader can have made this configuration, or it doesn't remove the receiver as its message
+    /// says.
+    ImpossibleMembers,
     /// The term already has another leader.
     SecondLeader,
     /// The leader's log has a different entry at an index that this server knows to be committed.
@@ -110,6 +113,9 @@ impl Node {
                 if m.last.index == Index::BEFORE_FIRST {
                     return Err(InvalidMessage::ImpossibleLogId);
                 }
+                if m.members.as_ref().is_some_and(|members| !members.is_valid()) {
+                    return Err(InvalidMessage::ImpossibleMembers);
+                }
             }
             Message::AppendEntriesReply(m) => {
                 if let AppendOutcome::Conflict { first, .. } = m.outcome
@@ -122,7 +128,9 @@ impl Node {
             | Message::InstallSnapshotReply(_)
             | Message::PreVoteReply(_)
             | Message::Rejoin(_)
-            | Message::RejoinReply(_) => {}
+            | Message::RejoinReply(_)
+            | Message::TimeoutNow { .. }
+            | Message::Removed { .. } => {}
         }
         Ok(slot)
     }

@@ -11,9 +11,9 @@
 use crate::lab::shard_of;
 use crate::message::{Message, answers_client, answers_query};
 use crate::store::{StoreOp, StoreReply};
+use crate::values::Failure;
 use kvraft::kv;
 use kvraft::rsm::{self, ClientId, ClientMessage, Outcome};
-use kvraft::store::Failure;
 use labrpc::{Context, Instant, NodeId};
 use shardmaster::{Config, Gid};
 use std::collections::BTreeMap;
@@ -147,7 +147,7 @@ impl Clerk {
     }
 
     /// Returns the reply to the latest operation, or `None` while it is in progress. The reply is a
-    /// [`Failure`] only if a key, a value or the whole shard is [too large](kvraft::store#limits).
+    /// [`Failure`] only if a key, a value or the whole shard is too large.
     pub fn reply(&self) -> Option<&Result<kv::Reply, Failure>> {
         self.reply.as_ref()
     }

@@ -119,8 +119,8 @@
 //! | after "wrong group" or silence, a clerk asks the master; after "not yet", it asks the group again | `Clerk::on_group_reply`, `Clerk::on_wakeup` |
 //! | **Migration** | |
 //! | the old owner sends the shard until the new owner confirms the install; a new leader sends it again | `ShardMigrator::start_transfers` |
-//! | the new owner installs the shard only once, and then serves it | `Store::install`, [`kvraft::handover::Place::on_install`] |
-//! | after the confirmation, the old owner deletes its copy | `ShardMigrator::on_store_reply`, [`kvraft::handover::Place::may_drop`] |
+//! | the new owner installs the shard only once, and then serves it | `Store::refusal_to_install`, `Store::install` |
+//! | after the confirmation, the old owner deletes its copy | `ShardMigrator::on_store_reply`, `Store::drop_shard` |
 //! | **Leadership** | |
 //! | a new leader commits earlier entries, even without clients | the no-op of [`kvraft::rsm`] |
 //! | only the leader migrates shards | `Group::after_step` |
@@ -129,6 +129,7 @@
 //! |---|---|
 //! | `lab` | what all solutions have in common: [`shard_of`], [`Phase`] |
 //! | `shard` | the states of a shard, as a diagram: [`State`], [`Contents`] |
+//! | `values` | the keys and values of one shard: [`Values`] |
 //! | `store` | a group's part of the store: [`Store`], [`StoreOp`], [`StoreReply`] |
 //! | `migrate` | the leader's work: `ShardMigrator` |
 //! | `group`, `master` | the servers: [`Group`], [`MasterServer`] |
@@ -160,7 +161,7 @@
 //!   clients.
 //! - *Large shards.* A shard travels in one message and one log entry. So a log can exceed its
 //!   limit by the size of a shard, and each retry sends the whole shard again. The
-//!   [limits](kvraft::store#limits) of the store apply to each shard. The shards of a group have no
+//!   [limits](Failure) apply to each shard. The shards of a group have no
 //!   limit together, so they may not fit into a snapshot.
 //! - *Concurrent changes.* A group finishes one configuration before the next, even if they move
 //!   different shards. A group that is behind applies all configurations that it has missed, one by
@@ -294,34 +295,32 @@
 
 #![cfg_attr(not(feature = "reference"), allow(rustdoc::broken_intra_doc_links))]
 
-#[cfg(feature = "solution")]
+#[cfg(feature = "reference")]
 mod clerk;
-#[cfg(feature = "solution")]
+#[cfg(feature = "reference")]
 mod group;
 mod lab;
-#[cfg(feature = "solution")]
+#[cfg(feature = "reference")]
 mod master;
-#[cfg(feature = "solution")]
+#[cfg(feature = "reference")]
 mod message;
-#[cfg(feature = "solution")]
+#[cfg(feature = "reference")]
 mod migrate;
-#[cfg(feature = "solution")]
+#[cfg(feature = "reference")]
 mod shard;
-#[cfg(feature = "solution")]
+#[cfg(feature = "reference")]
 mod store;
+#[cfg(feature = "reference")]
+mod values;
 
-#[cfg(feature = "solution")]
-pub use clerk::Clerk;
-#[cfg(feature = "solution")]
-pub use group::Group;
-#[cfg(feature = "groups")]
-pub use kvraft_groups as groups;
 pub use lab::{Phase, shard_of};
-#[cfg(feature = "solution")]
-pub use master::MasterServer;
-#[cfg(feature = "solution")]
-pub use message::{MasterMessage, Message, StoreMessage};
-#[cfg(feature = "solution")]
-pub use shard::{Contents, State};
-#[cfg(feature = "solution")]
-pub use store::{Store, StoreOp, StoreReply};
+#[cfg(feature = "reference")]
+pub use {
+    clerk::Clerk,
+    group::Group,
+    master::MasterServer,
+    message::{MasterMessage, Message, StoreMessage},
+    shard::{Contents, State},
+    store::{Store, StoreOp, StoreReply},
+    values::{Failure, MAX_SHARD, MAX_VALUE, Values},
+};

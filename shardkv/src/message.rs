@@ -123,9 +123,6 @@ pub(crate) fn forward<M, O, T>(
             match message {
                 rsm::Message::Raft(message) => Message::Raft(message),
                 rsm::Message::Client(message) => message.into(),
-                rsm::Message::Part(_) | rsm::Message::HasRoom(_) => {
-                    unreachable!("these services don't use the settings that need these messages")
-                }
             },
         );
     }

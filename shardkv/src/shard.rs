@@ -26,9 +26,8 @@
 //! shard that stays at its group keeps its state, and is served without a pause. *Install* and
 //! *drop* name the configuration in which the shard moves, and have no effect in any other.
 
-use crate::{Phase, StoreReply};
+use crate::{Phase, StoreReply, Values};
 use kvraft::rsm::Sessions;
-use kvraft::store::Values;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use shardmaster::{ConfigNum, Gid};
@@ -38,7 +37,7 @@ use shardmaster::{ConfigNum, Gid};
 ///
 /// ```
 /// use shardkv::Contents;
-/// assert!(Contents::default().values.is_empty());
+/// assert!(Contents::default().values.by_key().is_empty());
 /// assert_eq!(labgob::encode(&Contents::default()), [0, 0], "the encoding that travels");
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,10 +2,9 @@
 
 use crate::lab::{Phase, shard_of};
 use crate::shard::{Contents, State};
-use kvraft::handover::{self, Install, Place};
+use crate::values::Failure;
 use kvraft::kv;
 use kvraft::rsm::{Outcome, Service, Sessions};
-use kvraft::store::{Failure, Values};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use shardmaster::{Config, ConfigNum, Gid, Shard};
@@ -76,7 +75,7 @@ pub enum StoreReply {
     /// To another group: this group doesn't await the shard in that configuration, or the contents
     /// are invalid.
     Invalid,
-    /// To a client: the shard's [`Values`] can't do the operation, because something is too large.
+    /// To a client: the shard's [`Values`](crate::Values) can't do the operation, because something is too large.
     Failed(Failure),
 }
 
@@ -152,17 +151,6 @@ impl Store {
         })
     }
 
-    /// A group finishes all moves of a configuration before the next, so all shards have the same number.
-    fn place(&self, shard: Shard) -> Place<ConfigNum> {
-        let phase = self.phase(shard).and_then(|phase| match phase {
-            Phase::Awaited => Some(handover::Phase::Awaited),
-            Phase::Serving => Some(handover::Phase::Serving),
-            Phase::Leaving => Some(handover::Phase::Leaving),
-            Phase::Parked => None,
-        });
-        Place { number: self.config.num, phase }
-    }
-
     fn shard_of(&self, key: impl AsRef<[u8]>) -> Shard {
         shard_of(key, self.config.shards.len())
     }
@@ -236,12 +224,26 @@ impl Store {
     /// Returns the refusal of an install request, or `None` if this group awaits the shard. The
     /// leader can send the refusal without a log entry, because the leader's state is committed.
     /// Only [`StoreReply::Behind`] can change later, and then the sender tries again.
+    ///
+    /// A shard must be installed only once:
+    ///
+    /// 1. B installs a shard from A, and its answer gets lost;
+    /// 2. a client writes to the shard at B;
+    /// 3. A sends the shard again. Installing it now would undo the write.
+    ///
+    /// So B refuses to do it again, and gives [`StoreReply::Installed`] as the reason.
     fn refusal_to_install(&self, since: ConfigNum, shard: Shard) -> Option<StoreReply> {
-        match self.place(shard).on_install(since) {
-            Install::New if since > self.config.num => Some(StoreReply::Behind),
-            Install::New => None,
-            Install::Repeated => Some(StoreReply::Installed),
-            Install::Invalid => Some(StoreReply::Invalid),
+        if since > self.config.num {
+            return Some(StoreReply::Behind);
+        }
+        // The group can't have got beyond that configuration without the shard.
+        if since < self.config.num {
+            return Some(StoreReply::Installed);
+        }
+        match self.phase(shard) {
+            Some(Phase::Awaited) => None,
+            Some(Phase::Serving) => Some(StoreReply::Installed),
+            Some(Phase::Leaving | Phase::Parked) | None => Some(StoreReply::Invalid),
         }
     }
 
@@ -251,11 +253,16 @@ impl Store {
     }
 
     fn has_only_keys_of(&self, shard: Shard, contents: &Contents) -> bool {
-        contents.values.keys().all(|key| self.shard_of(key) == shard)
+        contents.values.by_key().keys().all(|key| self.shard_of(key) == shard)
     }
 
-    fn drop_shard(&mut self, dropped: ConfigNum, shard: Shard) {
-        if self.place(shard).may_drop(dropped) {
+    /// Deletes a shard that the new owner has installed. A late drop must not delete a shard that
+    /// is leaving again:
+    ///
+    /// 1. two successive leaders propose to drop the shard;
+    /// 2. between the two entries, the shard comes back and leaves again.
+    fn drop_shard(&mut self, since: ConfigNum, shard: Shard) {
+        if since == self.config.num && self.phase(shard) == Some(Phase::Leaving) {
             self.shards.remove(&shard);
         }
     }
@@ -289,11 +296,6 @@ impl Store {
     }
 }
 
-/// Does a client's operation on the values of a shard.
-fn apply(values: &mut Values, op: &kv::Op) -> StoreReply {
-    values.apply(&op.into()).try_into().map_or_else(StoreReply::Failed, StoreReply::Client)
-}
-
 impl Service for Store {
     type Op = StoreOp;
     type Reply = StoreReply;
@@ -303,9 +305,10 @@ impl Service for Store {
             StoreOp::Client(op) => {
                 let shard = self.shard_of(op.key());
                 match self.shards.get_mut(&shard) {
-                    Some(State::Serving(contents)) => {
-                        Outcome::Done(apply(&mut contents.values, op))
-                    }
+                    Some(State::Serving(contents)) => match contents.values.apply(op) {
+                        Ok(reply) => Outcome::Done(StoreReply::Client(reply)),
+                        Err(failure) => Outcome::Done(StoreReply::Failed(failure)),
+                    },
                     _ => Outcome::Refused(self.refusal_to_client(shard)),
                 }
             }
@@ -322,6 +325,7 @@ impl Service for Store {
     }
 
     fn sessions(&mut self, op: &StoreOp) -> Option<&mut Sessions<StoreReply>> {
+        // The other operations are safe to repeat, because they name their configuration.
         let StoreOp::Client(op) = op else { return None };
         let shard = self.shard_of(op.key());
         match self.shards.get_mut(&shard) {
@@ -332,10 +336,6 @@ impl Service for Store {
 
     fn is_read(op: &StoreOp) -> bool {
         matches!(op, StoreOp::Client(kv::Op::Get { .. }))
-    }
-
-    fn is_idempotent(op: &StoreOp) -> bool {
-        !matches!(op, StoreOp::Client(_))
     }
 
     fn refuses(&self, op: &StoreOp) -> Option<StoreReply> {

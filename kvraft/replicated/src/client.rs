@@ -55,7 +55,7 @@ pub use builder::Builder;
 pub use clerk::Clerk;
 pub use error::{Error, ErrorKind};
 #[doc(inline)]
-pub use kvraft_resp::Value;
+pub use kvraft_host::resp::Value;
 pub use machine::Client;
 
 /// The core of both clients, for simulators. It can change in any version.
@@ -63,5 +63,5 @@ pub use machine::Client;
 pub mod internal {
     pub use super::caller::Caller;
     pub use super::commands::request_of;
-    pub use super::protocol::{Effect, Request, Service, Settings};
+    pub use super::protocol::{Effect, Hosted, Request, Settings};
 }

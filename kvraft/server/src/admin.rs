@@ -45,9 +45,9 @@ pub use join::JoinOptions;
 #[doc(hidden)]
 pub use join::choose_layout;
 #[doc(inline)]
-pub use kvraft_groups::admin::{Error, ErrorKind};
+pub use kvraft_engine::slots::{SLOTS, Slot, slot_of, slot_of_database};
 #[doc(inline)]
 pub use kvraft_store::group::{Group, GroupId, Layout, Plan, Standing};
 #[doc(inline)]
-pub use kvraft_store::slots::{SLOTS, Slot, slot_of, slot_of_database};
+pub use kvraft_store::sharding::admin::{Error, ErrorKind};
 pub use store_admin::StoreAdmin;

@@ -2,13 +2,14 @@
 
 use crate::Server;
 use crate::groups::member::Groups;
-use kvraft_groups::internal::MemberExt;
+use kvraft::rsm::Seq;
+use kvraft_engine::{Finished, SessionId};
 use kvraft_host::dispatch::{Cx, Dispatch, ServeUrgent, Work};
 use kvraft_host::health::Health;
 use kvraft_host::metrics::{Metric, Metrics, Section};
 use kvraft_host::{Links, Sockets};
 use kvraft_redis::{Connection, Driver, Shared};
-use kvraft_rsm::{Finished, Seq, SessionId};
+use kvraft_store::sharding::internal::MemberExt;
 use kvraft_store::{Command, Response, Store};
 use labrpc::Instant;
 use runtime::Output;

@@ -2,7 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `member` | takes commands to the groups that have their keys: it drives a [`Member`](kvraft_groups::Member) |
+//! | `member` | takes commands to the groups that have their keys: it drives a [`Member`](kvraft_store::sharding::Member) |
 //! | `outgoing` | the links that a server opens to other groups |
 //! | `user_requests` | single commands that a server sends to another server for a user |
 //! | [`link`] | how groups speak with each other |

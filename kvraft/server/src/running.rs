@@ -2,10 +2,11 @@
 
 use crate::serve::Serve;
 use crate::serve::advice::explain;
+use kvraft::rsm::Outcome;
+use kvraft_engine::Hosted;
 use kvraft_host::dispatch::Direct;
 use kvraft_host::{Answer, CallError, Protocol};
 use kvraft_redis::{Inspector, shared_by_inspectors};
-use kvraft_rsm::{Outcome, Service};
 use kvraft_store::Store;
 
 /// A server of a replicated service that runs in this program, on a thread of its own.
@@ -15,11 +16,11 @@ use kvraft_store::Store;
 /// signals to it. The server stops when this value is dropped.
 ///
 /// The example `embedded` runs three servers in one program.
-pub struct Running<S: Service>(kvraft_host::Running<S>);
+pub struct Running<S: Hosted>(kvraft_host::Running<S>);
 
 impl<S> Running<S>
 where
-    S: Service + Send + 'static,
+    S: Hosted + Send + 'static,
     S::Op: Send,
     S::Reply: Send,
 {
@@ -75,7 +76,7 @@ impl Running<Store> {
     }
 }
 
-impl<S: Service> Running<S> {
+impl<S: Hosted> Running<S> {
     /// Does an operation, and waits for its answer. A write has been stored by a majority of the
     /// servers then. If the service can't apply a write in time, because too many are before it,
     /// the call fails with [`CallError::Busy`].

@@ -29,13 +29,13 @@ pub use start::Start;
 use crate::access::Access;
 use crate::dispatch::StoreDispatch;
 use database_limits::DatabaseLimits;
+use kvraft_engine::Hosted;
 use kvraft_host::dispatch::Direct;
 use kvraft_host::operator::check_ignored;
 use kvraft_host::{Options, Prepared, Protocol, UserLogins, client_name};
 use kvraft_redis::connection::{Connection, Shared};
 use kvraft_redis::users::CurrentUsers;
 use kvraft_redis::{Driver, shared_with_users};
-use kvraft_rsm::Service;
 use kvraft_store::Store;
 use limits::CommandLimits;
 use logger::time_of_day;
@@ -280,7 +280,7 @@ impl Serve {
     }
 
     /// Opens the sockets and the folder of a server.
-    pub(crate) fn prepare<S: Service, C: Protocol<S>>(&self) -> Result<Prepared, String> {
+    pub(crate) fn prepare<S: Hosted, C: Protocol<S>>(&self) -> Result<Prepared, String> {
         if self.database_limits.bits() != 0 {
             return Err("--database-limit: only the key/value store has databases".into());
         }
@@ -290,7 +290,7 @@ impl Serve {
         self.open::<S, C>(self.options(C::CHECKS_PASSWORD, None)?)
     }
 
-    fn open<S: Service, C: Protocol<S>>(&self, options: Options) -> Result<Prepared, String> {
+    fn open<S: Hosted, C: Protocol<S>>(&self, options: Options) -> Result<Prepared, String> {
         if self.plain_clients && options.password.is_none() && options.users.is_none() {
             return Err(
                 "--plain-clients needs a password, because nothing else would protect the \
@@ -405,7 +405,7 @@ pub fn run(arguments: &Serve) -> Result<(), String> {
 ///
 /// # Errors
 /// If the server can't start, or if its disk fails. The text is meant for the user.
-pub fn run_service<S: Service, C: Protocol<S>>(
+pub fn run_service<S: Hosted, C: Protocol<S>>(
     arguments: &Serve,
     service: S,
     connect: impl FnMut() -> C + 'static,

@@ -1,8 +1,8 @@
 //! A text protocol for services of your own: one request per line, one answer per line.
 
+use kvraft_engine::{Hosted, NoAnswer};
+use kvraft_host::resp::{Parser, is_web_request};
 use kvraft_host::{CallError, NodeInfo, Protocol};
-use kvraft_resp::{Parser, is_web_request};
-use kvraft_rsm::{NoAnswer, Service};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A request, with its line break, has at most this many bytes.
@@ -25,7 +25,7 @@ const PANICKED: &str = "the server's program has a bug, which its log shows";
 /// of a Redis command.
 ///
 /// ```
-/// use kvraft::store::{Command, Response, Store};
+/// use kvraft_store::{Command, Response, Store};
 /// use kvraft_server::{NodeInfo, Protocol, TextProtocol};
 ///
 /// # struct Node;
@@ -48,7 +48,7 @@ const PANICKED: &str = "the server's program has a bug, which its log shows";
 /// client.finish(Ok(Response::Integer(1)));
 /// assert_eq!(client.output(), b"error: try: count NAME\nInteger(1)\n");
 /// ```
-pub struct TextProtocol<S: Service> {
+pub struct TextProtocol<S: Hosted> {
     parse: fn(&str) -> Result<S::Op, String>,
     format: fn(&S::Reply) -> String,
     input: Vec<u8>,
@@ -65,7 +65,7 @@ pub struct TextProtocol<S: Service> {
     redis: Option<Parser>,
 }
 
-impl<S: Service> TextProtocol<S> {
+impl<S: Hosted> TextProtocol<S> {
     /// Creates the state for a client that has just connected.
     ///
     /// `parse` turns a line into an operation, or returns what is wrong with the line. `format`
@@ -129,7 +129,7 @@ fn speaks_redis(input: &[u8]) -> Option<bool> {
     (!is_start || input.len() >= 5).then_some(is_start)
 }
 
-impl<S: Service> Protocol<S> for TextProtocol<S> {
+impl<S: Hosted> Protocol<S> for TextProtocol<S> {
     fn receive(&mut self, bytes: &[u8]) {
         if let Some(redis) = &mut self.redis {
             return redis.receive(bytes);

@@ -1,39 +1,9 @@
-//! Tests of the store, and of one server or one clerk alone. Tests of clusters under faults are in
-//! `tests/scenarios`.
+//! Tests of one server or one clerk alone. Tests of clusters under faults are in `tests/scenarios`.
 
-mod blob;
-mod bytes;
-mod calendar;
-mod cluster;
-mod database_moves;
-mod databases;
-mod drafts;
-mod executions;
-mod expiry;
-mod expiry_model;
-mod full_disk;
-mod gateway;
-mod groups;
-mod hostile;
-mod kv;
-mod levels;
-mod long_work;
-mod mass_expiry;
-mod members;
-mod once;
-mod panics;
-mod parts;
+mod clerk_runner;
 mod purse;
 mod raft_setup;
-mod restore;
-mod rows;
-mod script_runner;
 mod scripted_raft;
 mod scripted_server;
 mod scripts;
-mod short_forms;
-mod store;
-mod sum;
-mod ticks;
-mod trial_loads;
-mod watch;
+mod server_runner;

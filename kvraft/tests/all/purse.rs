@@ -1,6 +1,6 @@
 //! A small service for the tests: a purse of coins. It refuses to pay more coins than it has.
 
-use kvraft::rsm::{Outcome, Request, Service, Sessions};
+use kvraft::rsm::{Outcome, Service, Sessions};
 use serde::{Deserialize, Serialize};
 
 /// An operation on the purse. The result is always the number of coins afterwards.
@@ -19,7 +19,7 @@ pub enum Op {
 pub struct Purse {
     pub coins: u64,
     pub sessions: Sessions<u64>,
-    /// If set, the purse has no sessions, and `Take` panics.
+    /// If set, `Take` panics.
     #[serde(skip)]
     pub has_bugs: bool,
 }
@@ -40,15 +40,11 @@ impl Service for Purse {
     }
 
     fn sessions(&mut self, op: &Op) -> Option<&mut Sessions<u64>> {
-        (!self.has_bugs && !matches!(op, Op::Gift(_))).then_some(&mut self.sessions)
+        (!matches!(op, Op::Gift(_))).then_some(&mut self.sessions)
     }
 
     fn is_read(op: &Op) -> bool {
         *op == Op::Count
-    }
-
-    fn is_idempotent(op: &Op) -> bool {
-        matches!(op, Op::Gift(_)) // not true, to show what a retry does
     }
 
     fn refuses(&self, op: &Op) -> Option<u64> {
@@ -62,12 +58,4 @@ impl Service for Purse {
     fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
         labgob::decode(state).map(|loaded| *self = loaded)
     }
-}
-
-/// The command in a log entry. It copies a private type of `kvraft`, to check the encoding.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Command {
-    NoOp,
-    Client(Request<Op>),
-    Internal(Op),
 }

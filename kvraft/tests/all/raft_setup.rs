@@ -1,14 +1,14 @@
 //! Adapts the scripted Raft to a [`Purse`].
 
-use crate::purse::{Command, Purse};
-use kvraft::rsm::Request;
+use crate::purse::{Op, Purse};
+use kvraft::rsm::{Command, Request};
 use raft::LogId;
 
 /// A script commits each entry itself.
 pub const HOLDS_AT_BOOT: bool = true;
 
 pub fn text_of_proposal(id: LogId, command: &[u8]) -> String {
-    match labgob::decode(command) {
+    match labgob::decode::<Command<Op>>(command) {
         Ok(Command::NoOp) => format!("{id} no-op"),
         Ok(Command::Client(Request { client, seq, op })) => {
             format!("{id} {client:?} {seq:?} {op:?}")

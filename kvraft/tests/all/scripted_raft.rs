@@ -3,7 +3,7 @@
 //! For example, a test can let a server lose its leadership and apply another leader's entry in the
 //! same step. The trace shows the server's calls to this Raft.
 //!
-//! The tests of `shardkv` include this file too. Each test program has its own `raft_setup`.
+//! The tests of `shardkv` and `kvraft-store` include this file too.
 
 use crate::raft_setup::{HOLDS_AT_BOOT, text_of_proposal, text_of_state};
 use labgob::Bytes;

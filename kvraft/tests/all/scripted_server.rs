@@ -1,10 +1,13 @@
 //! One server of a [`Purse`] over a scripted Raft, without a simulated world.
 
-use crate::cluster::{ME, SERVERS};
 use crate::purse::Purse;
 use crate::scripted_raft::ScriptedRaft;
-use kvraft::rsm::{Config, MessageOf, Server};
+use kvraft::rsm::{MessageOf, Server};
 use labrpc::{ManualDriver, NodeId, Process};
+
+pub use kvraft::rsm::{Config, Message};
+
+const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
 
 pub type PurseMessage = MessageOf<Purse, ScriptedRaft>;
 
@@ -17,7 +20,7 @@ pub struct ScriptedServer {
 impl ScriptedServer {
     /// Boots the server with an empty disk.
     pub fn new(config: Config) -> Self {
-        let mut driver = ManualDriver::new(ME);
+        let mut driver = ManualDriver::new(SERVERS[0]);
         let server = Server::boot(&mut driver.cx(), &SERVERS, Purse::default(), config.clone());
         Self { server, driver, config }
     }

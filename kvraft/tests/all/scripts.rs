@@ -2,12 +2,12 @@
 //! react.
 //!
 //! A script in `tests/scripts/` is a list of commands and, after `---`, their output. The commands
-//! are documented at `script_runner::clerk::Command` and `script_runner::server::Command`.
+//! are documented at `clerk_runner::Command` and `server_runner::Command`.
 //! `UPDATE_GOLDENFILES=1 cargo test -p kvraft` writes the present output into the files; check it
 //! before you commit it.
 
 mod clerk {
-    use crate::script_runner::clerk::ScriptRunner;
+    use crate::clerk_runner::ScriptRunner;
 
     support::scripts! { ScriptRunner, "tests/scripts/clerk", every_script_is_run:
         follows_a_leader_hint_at_once
@@ -34,7 +34,7 @@ mod clerk {
 }
 
 mod server {
-    use crate::script_runner::server::ScriptRunner;
+    use crate::server_runner::ScriptRunner;
 
     support::scripts! { ScriptRunner, "tests/scripts/server", every_script_is_run:
         replies_when_the_command_is_applied

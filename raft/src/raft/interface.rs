@@ -1,26 +1,21 @@
 //! What the service and the tests can do with a [`Raft`].
 
 use super::{Raft, Role};
-use crate::acknowledged::Acknowledged;
-use crate::configurations::Configurations;
+use crate::beyond::acknowledged::Acknowledged;
+use crate::beyond::configurations::Configurations;
+use crate::beyond::members::ChangeError;
+use crate::beyond::rejoin::Rejoining;
 use crate::consensus::{Applied, Consensus, View};
-use crate::encodings::hide_configuration;
-use crate::members::{Change, ChangeError, Members};
-use crate::message::{AppendEntriesReply, AppendOutcome, InstallSnapshot, Message};
+use crate::message::Message;
 use crate::node::{Cx, NEVER, Node, Timers};
-use crate::rejoin::Rejoining;
-use crate::snapshot::{put_configuration, take_configuration};
 use crate::storage::{self, Forgotten};
 use crate::types::{Config, Index, LogId, NotLeader, ReadId, Status, Term};
-use labgob::Bytes;
-use labgob::internal::Labelled;
 use labrpc::{Instant, NodeId, Persister};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 impl Consensus for Raft {
     type Message = Message;
-    const SHOWS_SNAPSHOTS: bool = true;
 
     fn boot(cx: &mut Cx<'_>, peers: &[NodeId], config: Config) -> Self {
         let is_added = peers.is_empty() && config.pre_vote && config.check_quorum;
@@ -174,26 +169,8 @@ impl Consensus for Raft {
     }
 
     fn snapshot(&mut self, cx: &mut Cx<'_>, up_to: Index, state: &[u8]) {
-        self.snapshot_keeping(cx, up_to, state, up_to.next());
-    }
-
-    fn snapshot_in(message: &mut Message) -> Option<(Term, &mut LogId, &mut Bytes)> {
-        let Message::InstallSnapshot(InstallSnapshot { term, last, state }) = message else {
-            return None;
-        };
-        hide_configuration(last, state);
-        // The notice of a removal has a configuration, but no snapshot.
-        if *last == LogId::BEFORE_FIRST && Labelled::of(state).is_some() {
-            return None;
-        }
-        Some((*term, last, Labelled::bytes_mut(state)))
-    }
-
-    fn may_have_entries(message: &Message) -> bool {
-        match message {
-            Message::AppendEntries(request) => !request.entries.is_empty(),
-            message => matches!(message, Message::InstallSnapshot(_)),
-        }
+        self.node.take_snapshot(cx, up_to, state, up_to.next());
+        self.check();
     }
 
     fn read(&mut self, cx: &mut Cx<'_>) -> Option<Result<ReadId, NotLeader>> {
@@ -212,56 +189,6 @@ impl Consensus for Raft {
         Some((id, index.ok_or(self.not_leader())))
     }
 
-    fn announce_commit(&mut self, cx: &mut Cx<'_>) {
-        if let Role::Leader(leader) = &self.role {
-            leader.announce_commit(&mut self.node, cx);
-        }
-    }
-
-    fn drop_tail(&mut self, cx: &mut Cx<'_>) {
-        let last = self.node.log.last_included();
-        if !matches!(&self.role, Role::Leader(leader) if leader.has_follower_before(last.index)) {
-            storage::trim(cx.disk, &mut self.node.log, last, last.index.next());
-            self.check();
-        }
-    }
-
-    fn steps_during_sync(&self) -> bool {
-        true
-    }
-
-    /// Lets an acknowledgement of durable entries leave. A read round asks about such entries, so
-    /// reads wait for no disk. The term must be durable too:
-    ///
-    /// 1. A follower acknowledges entry 7 of term 1 to the leader of term 3.
-    /// 2. It crashes and is in term 1 again, so the leader of term 2 can replace that entry.
-    /// 3. The leader of term 3 never probes below `matchIndex`, so it can't repair this log.
-    ///
-    /// A follower never acknowledges less in order to reply at once. If its disk hangs, it must
-    /// fall silent, or a leader that can't commit would keep its quorum.
-    fn may_leave(&self, message: &Message, disk: &dyn Persister) -> bool {
-        let Message::AppendEntriesReply(AppendEntriesReply { outcome, .. }) = message else {
-            return false;
-        };
-        let AppendOutcome::Matched(index) = outcome else { return false };
-        disk.is_state_durable() && disk.durable_end().is_some_and(|end| index.get() < end)
-    }
-
-    fn on_synced(&mut self, cx: &mut Cx<'_>) {
-        if let Role::Leader(leader) = &mut self.role {
-            leader.maybe_commit(&mut self.node, cx);
-            self.check();
-        }
-    }
-
-    fn step_down(&mut self, cx: &mut Cx<'_>) {
-        if matches!(self.role, Role::Leader(_)) && self.node.quorum() > 1 {
-            cx.note("stepped down", format_args!("as requested, in {}", self.node.term()));
-            self.become_follower(cx, self.node.term());
-            self.check();
-        }
-    }
-
     fn status(&self) -> Status {
         Status {
             term: self.node.term(),
@@ -278,91 +205,6 @@ impl Consensus for Raft {
 
     fn view(&self) -> Option<&dyn View> {
         Some(self)
-    }
-
-    fn members(&self, at: Index) -> Option<&Members> {
-        if self.is_removed() && at >= self.node.log.last().index {
-            return self.node.removed_by.as_ref();
-        }
-        self.node.configurations.at(at.max(self.node.log.last_included().index))
-    }
-
-    fn change(
-        &mut self,
-        cx: &mut Cx<'_>,
-        version: u64,
-        change: &Change,
-        command: &[u8],
-    ) -> Result<LogId, ChangeError> {
-        if !self.node.may_change() {
-            return Err(ChangeError::Unsupported);
-        }
-        self.check_no_transfer().map_err(ChangeError::NotLeader)?;
-        let Role::Leader(leader) = &mut self.role else {
-            return Err(ChangeError::NotLeader(self.not_leader()));
-        };
-        let configuration = self.node.next_configuration(cx.now, version, change)?;
-        let id = leader.on_change(&mut self.node, cx, &configuration, command);
-        self.check();
-        Ok(id)
-    }
-
-    fn stand(&mut self, cx: &mut Cx<'_>) {
-        if self.role == Role::Follower && self.node.may_vote() && self.node.is_voter() {
-            self.become_candidate(cx);
-            self.check();
-        }
-    }
-
-    fn keeping_up(&mut self, now: Instant) -> Vec<NodeId> {
-        self.node.keeping_up(now)
-    }
-
-    fn replace_list(message: &mut Message, new: Option<&Members>) -> Option<Members> {
-        let old = take_configuration(message);
-        if let Some(new) = new {
-            put_configuration(message, new);
-        }
-        old
-    }
-
-    #[inline]
-    fn commit_in(message: &Message) -> Option<Index> {
-        match message {
-            Message::AppendEntries(request) => Some(request.commit),
-            _ => None,
-        }
-    }
-
-    fn snapshot_keeping(&mut self, cx: &mut Cx<'_>, up_to: Index, state: &[u8], keep_from: Index) {
-        self.node.take_snapshot(cx, up_to, state, keep_from);
-        self.check();
-    }
-
-    fn trim_tail(&mut self, cx: &mut Cx<'_>, keep_from: Option<Index>) {
-        let last = self.node.log.last_included();
-        match keep_from {
-            Some(keep_from) => self.node.trim_log(cx, last, keep_from),
-            None => storage::trim(cx.disk, &mut self.node.log, last, last.index.next()),
-        }
-        self.check();
-    }
-
-    fn rest_of_memory(&self) -> Vec<u8> {
-        let (configurations, lags) = (&self.node.configurations, &self.node.timers.lags);
-        if *configurations == Configurations::default() && lags.is_empty() {
-            Vec::new()
-        } else {
-            labgob::encode(&(configurations, lags))
-        }
-    }
-
-    fn resume(&mut self, rest_of_memory: &[u8]) -> Result<(), labgob::Error> {
-        self.node.uses_notices = false;
-        if !rest_of_memory.is_empty() {
-            (self.node.configurations, self.node.timers.lags) = labgob::decode(rest_of_memory)?;
-        }
-        Ok(())
     }
 }
 

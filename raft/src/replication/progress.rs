@@ -1,6 +1,6 @@
 //! What a leader knows about each follower.
 
-use super::changes::last_for;
+use crate::beyond::changes::last_for;
 use crate::node::Node;
 use crate::types::Index;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ const IN_FLIGHT_LIMIT: usize = 4 << 20;
 
 /// What a leader knows about a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Progress {
+pub(crate) struct Progress {
     /// `matchIndex`: the logs are known to agree up to this index.
     pub match_index: Index,
     pub state: ProgressState,
@@ -21,7 +21,7 @@ pub(super) struct Progress {
 /// How a leader brings a follower up to date. The [module documentation](super) explains the
 /// states.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) enum ProgressState {
+pub(crate) enum ProgressState {
     /// The leader has asked whether the logs agree at `prev`, which is `nextIndex` − 1.
     Probing {
         prev: Index,
@@ -39,18 +39,22 @@ pub(super) enum ProgressState {
 
 /// An `AppendEntries` request with entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Append {
+pub(crate) struct Append {
     /// The index of its last entry.
     pub last: Index,
     /// The size of its entries.
     pub bytes: usize,
 }
 
-pub(super) fn total_bytes(appends: &VecDeque<Append>) -> usize {
+pub(crate) fn total_bytes(appends: &VecDeque<Append>) -> usize {
     appends.iter().map(|append| append.bytes).sum()
 }
 
 impl Progress {
+    /// A server that the leader hasn't probed.
+    pub const UNKNOWN: Self =
+        Self { match_index: Index::BEFORE_FIRST, state: ProgressState::Outside };
+
     /// Returns whether the leader streams to this follower and no append with entries awaits a
     /// reply.
     pub fn is_idle(&self) -> bool {

@@ -34,7 +34,7 @@ impl Leader {
         self.reads.start_round();
         node.timers.round = cx.now + node.config.retry;
         for slot in 0..node.peers.len() {
-            self.send_round(node, cx, slot);
+            self.send_heartbeat(node, cx, slot);
         }
         // A single server is a majority by itself.
         self.reads.maybe_confirm(node);
@@ -42,7 +42,7 @@ impl Leader {
 
     /// If the timer of an open round is due, starts the next round, or sends the open one again to
     /// the followers that have not replied to it.
-    pub(super) fn maybe_resend_round(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
+    pub(super) fn maybe_resend_heartbeat(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
         if !self.reads.is_round_open() || node.timers.round > cx.now {
             return;
         }
@@ -55,7 +55,7 @@ impl Leader {
         for slot in 0..node.peers.len() {
             // If the follower is due for an append anyway, that append carries the round.
             if self.reads.awaits_reply(slot) && node.timers.resend[slot] > cx.now {
-                self.send_round(node, cx, slot);
+                self.send_heartbeat(node, cx, slot);
             }
         }
     }

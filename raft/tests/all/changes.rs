@@ -5,6 +5,7 @@
 mod own_loop;
 
 use labrpc::{Disk, ManualDriver, NodeId, Notes, Rng, Wire};
+use raft::beyond::Extensions;
 use raft::{
     Applied, Change, ChangeError, Config, Consensus, Index, LogId, Members, Message, Raft, ReadId,
     Term, View,

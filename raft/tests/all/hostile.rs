@@ -213,6 +213,7 @@ fn set_term(message: &mut Message, term: Term) {
         Message::PreVoteReply(m) => &mut m.term,
         Message::Rejoin(_) => return,
         Message::RejoinReply(m) => &mut m.term,
+        Message::TimeoutNow { term } | Message::Removed { term, .. } => term,
     } = term;
 }
 
@@ -290,8 +291,9 @@ fn message() -> impl Strategy<Value = Message> {
             Message::AppendEntriesReply(AppendEntriesReply { term, prev, outcome, round })
         }),
         1 => (term(), id(), state).prop_map(|(term, last, state)| {
-            Message::InstallSnapshot(InstallSnapshot { term, last, state })
+            Message::InstallSnapshot(InstallSnapshot { term, last, state, members: None })
         }),
+        1 => term().prop_map(|term| Message::TimeoutNow { term }),
         1 => (term(), prop::option::of(index())).prop_map(|(term, matched)| {
             Message::InstallSnapshotReply(InstallSnapshotReply { term, matched })
         }),

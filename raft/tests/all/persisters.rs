@@ -45,7 +45,7 @@ struct Own {
 }
 
 impl Own {
-    fn check(mistake: Option<Mistake>) -> Result<(), raft::PersisterError> {
+    fn check(mistake: Option<Mistake>) -> Result<(), raft::beyond::PersisterError> {
         let start = u64::from(mistake != Some(Mistake::StartsAtZero));
         let memory = Data { start, ..Data::default() };
         check_persister(Self { mistake, stored: memory.clone(), memory }, Self::sync, Self::restart)

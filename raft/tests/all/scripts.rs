@@ -375,6 +375,7 @@ fn message(kind: &str, fields: &Fields) -> Result<Message, Box<dyn Error>> {
             term,
             last: id(fields, "last")?,
             state: Bytes::from(fields.get("state").map_or("", String::as_str)),
+            members: None,
         }),
         "InstallSnapshotReply" => Message::InstallSnapshotReply(InstallSnapshotReply {
             term,

@@ -2,6 +2,7 @@
 //! must have kept all that its servers have promised.
 
 use labrpc::{Context, Instant, Network, NodeId, Persister, Process, World};
+use raft::beyond::Extensions;
 use raft::{AppendOutcome, Config, Consensus, Index, Message, Raft, Status, Term, View};
 use std::time::Duration;
 

@@ -4,10 +4,9 @@
 use crate::fixtures::{CheckedStore, append, contents, get, history, pair, request};
 use kvraft::kv;
 use kvraft::rsm::{self, Answer, ClientId, ClientMessage, Seq, Service};
-use kvraft::store::Failure;
 use labgob::{Bytes, encode};
 use labrpc::{Kind, Wire};
-use shardkv::{Contents, Message, State, Store, StoreOp, StoreReply};
+use shardkv::{Contents, Failure, Message, State, Store, StoreOp, StoreReply};
 use shardmaster::{ConfigNum, Gid, Shard};
 use support::encoding::golden;
 

@@ -245,7 +245,7 @@ impl Cluster {
                     _ => return false,
                 };
                 written.iter().all(|(key, value)| {
-                    contents.values.get(key.to_string().as_bytes()) == Some(value.as_bytes())
+                    contents.values.by_key().get(&key.to_string()) == Some(value)
                 })
             };
             assert!(written.is_empty() || self.groups.iter().any(has_all), "{shard} is lost");

@@ -12,13 +12,12 @@ use kvraft::kv;
 use kvraft::rsm::{
     self, Answer, ClientId, ClientMessage, Config as RsmConfig, Request, Seq, Service,
 };
-use kvraft::store::Failure;
 use labgob::Bytes;
 use labrpc::{ManualDriver, NodeId, Process};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use raft::Term;
-use shardkv::{Clerk, Group, MasterServer, Message, Store, StoreOp, StoreReply};
+use shardkv::{Clerk, Failure, Group, MasterServer, Message, Store, StoreOp, StoreReply};
 use shardmaster::{Config, ConfigNum, Gid, Master, Shard};
 use std::time::Duration;
 use support::{one_of, properties};
@@ -291,7 +290,6 @@ impl TestServer {
         let server = self.group.server();
         let mut other = Store::new(Gid::new(1), SHARDS);
         assert_eq!(other.load(&server.service().save()), Ok(()), "{:?}", server.service());
-        assert!(!server.has_stopped() || server.leading_term().is_none());
         has_sent
     }
 

@@ -7,8 +7,7 @@ use crate::fixtures::{
     CheckedStore, append, contents, get, history, moving, pair, stored, value, wrong_group,
 };
 use kvraft::rsm::{Outcome, Service};
-use kvraft::store::{Failure, MAX_VALUE};
-use shardkv::{Store, StoreOp, StoreReply};
+use shardkv::{Failure, MAX_VALUE, Store, StoreOp, StoreReply};
 use shardmaster::{ConfigNum, Shard};
 
 fn installed() -> Outcome<StoreReply> {
@@ -334,4 +333,17 @@ fn a_value_that_is_too_long_is_refused_for_good() {
     assert_eq!(one.request(7, 2, too_long.clone()), failed);
     assert_eq!(one.request(7, 2, too_long), failed, "a retry gets the same reply");
     assert_eq!(one.get("0"), value("a"));
+}
+
+#[test]
+fn a_shard_is_never_too_large_to_move() {
+    let mut values = shardkv::Values::default();
+    let put =
+        |key: usize, bytes| kvraft::kv::Op::Put { key: key.to_string(), value: "x".repeat(bytes) };
+    let stored = (0..10).take_while(|key| values.apply(&put(*key, MAX_VALUE)).is_ok()).count();
+    assert_eq!(stored, shardkv::MAX_SHARD / MAX_VALUE - 1);
+    let mut moved: shardkv::Values = labgob::decode(&labgob::encode(&values)).unwrap();
+    assert_eq!(moved.apply(&put(stored, MAX_VALUE)), Err(Failure::Full));
+    moved.apply(&put(0, 0)).unwrap();
+    assert!(moved.apply(&put(stored, MAX_VALUE)).is_ok(), "a shorter value makes room");
 }

@@ -152,6 +152,6 @@ fn trial(names: &[String], seeds: u64, only_adversary: bool) -> io::Result<u8> {
 mod tests {
     #[test]
     fn the_manual_has_valid_command_lines() {
-        manual::check::<super::CommandLine>("designs");
+        support::manual::check::<super::CommandLine>("designs");
     }
 }

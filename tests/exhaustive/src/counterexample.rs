@@ -1,7 +1,7 @@
 //! Shortens the path to a failure and describes its steps.
 
 use super::system::{Action, State, System};
-use super::{Counterexample, Explorable};
+use super::{Counterexample, Explored};
 use harness::Failure;
 
 /// Describes a path to a failure. `is_saturated` says whether the search made all silent steps (those
@@ -9,7 +9,7 @@ use harness::Failure;
 ///
 /// Adds these silent steps to the path. Then removes each step without which the same property still
 /// fails.
-pub fn explain<C: Explorable>(
+pub fn explain<C: Explored>(
     system: &mut System<C>,
     mut path: Vec<Action>,
     mut failure: Failure,
@@ -39,7 +39,7 @@ pub fn explain<C: Explorable>(
 
 /// Adds all silent steps before each action. A silent step can't wait until its message is needed,
 /// because the sender may have changed or crashed by then.
-fn add_silent_steps<C: Explorable>(system: &mut System<C>, path: Vec<Action>) -> Vec<Action> {
+fn add_silent_steps<C: Explored>(system: &mut System<C>, path: Vec<Action>) -> Vec<Action> {
     let (mut state, mut complete) = (system.first(), Vec::new());
     for action in path {
         loop {
@@ -60,12 +60,12 @@ fn add_silent_steps<C: Explorable>(system: &mut System<C>, path: Vec<Action>) ->
 
 /// Returns the state after an action, or `state` if a property is violated. Only the last action of a path
 /// violates one.
-fn after<C: Explorable>(system: &mut System<C>, state: &State, action: Action) -> State {
+fn after<C: Explored>(system: &mut System<C>, state: &State, action: Action) -> State {
     system.next(state, action).unwrap_or(*state)
 }
 
 /// Returns the failure of the last action, if all actions are possible and no earlier action fails.
-fn replay<C: Explorable>(system: &mut System<C>, path: &[Action]) -> Option<Failure> {
+fn replay<C: Explored>(system: &mut System<C>, path: &[Action]) -> Option<Failure> {
     let mut state = system.first();
     for (at, &action) in path.iter().enumerate() {
         if !system.is_possible(&state, action) {

@@ -94,13 +94,16 @@ mod interner;
 #[doc(hidden)]
 pub mod members;
 mod network;
+mod plain;
 mod properties;
 mod search;
 mod server;
 mod system;
 
 use harness::{Failure, Outcome};
+use plain::Plain;
 use raft::Consensus;
+use raft::beyond::Extensions;
 use std::fmt;
 use std::hash::Hash;
 use system::System;
@@ -119,6 +122,11 @@ pub const MAX_STATES: usize = 20_000_000;
 pub trait Explorable: Consensus<Message: Eq + Hash> + Eq + Hash {}
 
 impl<C: Consensus<Message: Eq + Hash> + Eq + Hash> Explorable for C {}
+
+/// What the search runs: an [`Explorable`] Raft as a [`Plain`] one, or one whose members change.
+trait Explored: Explorable + Extensions {}
+
+impl<C: Explorable + Extensions> Explored for C {}
 
 /// Limits the events that are explored. `None` means no limit.
 ///
@@ -286,7 +294,7 @@ pub fn explore<C: Explorable>(
     assert!((1..=MOST_SERVERS).contains(&bounds.servers.into()), "{bounds:?}");
     assert!(bounds.commands <= MOST_COMMANDS, "{bounds:?}");
     assert!(bounds.in_flight != Some(0), "{bounds:?}");
-    let mut system = System::<C>::new(bounds)?;
+    let mut system = System::<Plain<C>>::new(bounds)?;
     let covering = bounds.covering && bounds.in_flight.is_none();
     Ok(search::search(&mut system, covering, max_states, on_progress))
 }

@@ -201,6 +201,6 @@ fn print(
 mod tests {
     #[test]
     fn the_manual_has_valid_command_lines() {
-        manual::check::<super::Arguments>("exhaustive");
+        support::manual::check::<super::Arguments>("exhaustive");
     }
 }

@@ -3,7 +3,8 @@
 use super::server::Server;
 use harness::{Outcome, ensure};
 use labrpc::{NodeId, Persister};
-use raft::{Consensus, Index, LogId, Members};
+use raft::beyond::Extensions;
+use raft::{Index, LogId, Members};
 
 /// The part of a server's state on which the properties depend. The properties are checked when this
 /// part changes.
@@ -69,7 +70,7 @@ impl Budget {
 }
 
 impl Observation {
-    pub fn of<C: Consensus>(server: &Server<C>) -> Self {
+    pub fn of<C: Extensions>(server: &Server<C>) -> Self {
         let (status, view) = (server.raft.status(), server.raft.view());
         let mut observation = Self {
             me: server.me,

@@ -3,7 +3,7 @@
 use super::counterexample;
 use super::interner::{Interner, Memo};
 use super::system::{Action, State, System};
-use super::{Explorable, MOST_SERVERS, Progress, Report, Verdict};
+use super::{Explored, MOST_SERVERS, Progress, Report, Verdict};
 use harness::Failure;
 
 /// The states found so far, in the order in which they were found. A state takes 28 bytes, its origin
@@ -22,7 +22,7 @@ struct Found {
 
 impl Found {
     /// Adds a state, unless it is already known or another state covers it.
-    fn add<C: Explorable>(&mut self, system: &System<C>, state: State, origin: u32) {
+    fn add<C: Explored>(&mut self, system: &System<C>, state: State, origin: u32) {
         let Self { states, origins, uncovered, is_covered } = self;
         let Some(uncovered) = uncovered else {
             if states.add(state).1 {
@@ -49,7 +49,7 @@ impl Found {
 }
 
 /// Explores the states of a system until a property is violated or more than `max_states` states are found.
-pub fn search<C: Explorable>(
+pub fn search<C: Explored>(
     system: &mut System<C>,
     covering: bool,
     max_states: usize,
@@ -89,7 +89,7 @@ pub fn search<C: Explorable>(
 }
 
 /// Adds all states that can directly follow state `number`.
-fn explore_state<C: Explorable>(
+fn explore_state<C: Explored>(
     system: &mut System<C>,
     found: &mut Found,
     number: u32,
@@ -111,7 +111,7 @@ fn explore_state<C: Explorable>(
 }
 
 /// Returns the actions from the first state to state `number`, followed by `last`.
-fn path_to<C: Explorable>(
+fn path_to<C: Explored>(
     system: &mut System<C>,
     found: &Found,
     mut number: u32,

@@ -4,7 +4,7 @@
 //! it shows a time one hour later, so that all timers have expired. Therefore servers that differ only
 //! in their timers can count as equal.
 
-use super::Explorable;
+use super::Explored;
 use super::interner::Interner;
 use super::members::Edit;
 use super::network::Envelope;
@@ -61,7 +61,7 @@ pub struct Step<C: Consensus> {
     pub partial_disks: Vec<Disk>,
 }
 
-impl<C: Explorable> Server<C> {
+impl<C: Explored> Server<C> {
     /// Starts a server from a disk.
     pub fn boot(me: NodeId, peers: &[NodeId], disk: Disk, notes: &mut Notes) -> Outcome<Step<C>> {
         catch_panic(|| {

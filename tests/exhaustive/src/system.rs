@@ -5,7 +5,7 @@ use super::members::Edit;
 use super::network::{Envelope, Flight, Network};
 use super::properties::{Budget, History, Observation};
 use super::server::{Event, Server, Step};
-use super::{Bounds, Explorable, MOST_SERVERS};
+use super::{Bounds, Explored, MOST_SERVERS};
 use harness::Outcome;
 use labrpc::{Disk, NodeId, Notes, Wire};
 use raft::Consensus;
@@ -87,7 +87,7 @@ pub struct System<C: Consensus> {
     first: State,
 }
 
-impl<C: Explorable> System<C> {
+impl<C: Explored> System<C> {
     /// Creates a system of new servers.
     pub fn new(bounds: Bounds) -> Outcome<Self> {
         let peers: Vec<_> = (0..bounds.servers.into()).map(NodeId::new).collect();

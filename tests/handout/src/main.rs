@@ -87,6 +87,6 @@ fn run(Arguments { folder, year, mut labs, give, safety_cap }: Arguments) -> Res
 mod tests {
     #[test]
     fn the_manual_has_valid_command_lines() {
-        manual::check::<super::Arguments>("handout");
+        support::manual::check::<super::Arguments>("handout");
     }
 }

@@ -40,10 +40,10 @@ fn revealed(folder: &Path) -> Vec<&'static str> {
         "raft/src/election.rs",
         "raft/src/replication.rs",
         "kvraft/sharding/src/balance.rs",
-        "kvraft/sharding/src/handover.rs",
+        "kvraft/server/store/src/handover.rs",
         "kvraft/replicated/engine/src/server.rs",
         "kvraft/server/store/src/lib.rs",
-        "kvraft/groups/src/router.rs",
+        "kvraft/server/store/src/sharding/router.rs",
         "shardmaster/src/master.rs",
         "shardkv/src/lib.rs",
         "shardkv/src/store.rs",
@@ -52,7 +52,7 @@ fn revealed(folder: &Path) -> Vec<&'static str> {
         "shardkv/kvsrv/src/reference/lock.rs",
         "shardkv/kvsrv/src/reference/rsm.rs",
         "shardkv/kvsrv/src/reference/store.rs",
-        "tests/harness/src/group_cluster.rs",
+        "tests/harness/src/store/group_cluster.rs",
         "kvraft/src/server.rs",
     ];
     files.into_iter().filter(is_revealed).collect()

@@ -15,7 +15,7 @@ const SOLUTIONS: [&str; 9] = [
     "kvraft/replicated/engine/src",
     "kvraft/sharding/src",
     "kvraft/server/store/src",
-    "kvraft/groups/src",
+    "kvraft/server/store/src/sharding",
     "shardmaster/src",
     "shardkv/src",
     "shardkv/kvsrv/src",
@@ -28,7 +28,7 @@ const INTERFACES: [&str; 16] = [
     "raft/src/types.rs",
     "kvraft/src/kv.rs",
     "kvraft/replicated/engine/src/config.rs",
-    "kvraft/replicated/engine/src/ids.rs",
+    "kvraft/src/rsm/ids.rs",
     "kvraft/sharding/src/lib.rs",
     "shardmaster/src/config.rs",
     "shardmaster/src/op.rs",
@@ -161,7 +161,7 @@ fn the_search_finds_code_and_the_first_pages_of_packages() {
     for file in [
         "kvraft/src/client.rs",
         "kvraft/replicated/engine/src/lib.rs",
-        "kvraft/sharding/src/handover.rs",
+        "kvraft/server/store/src/handover.rs",
         "kvraft/server/store/src/lib.rs",
         "shardmaster/src/clerk.rs",
     ] {

@@ -133,12 +133,12 @@ pub mod clients {
 /// What only the scenarios of the reference solutions and of the real server use.
 #[cfg(feature = "reference")]
 pub mod reference {
-    pub use crate::gateway_cluster::refusals::check_refusals;
+    pub use crate::store::gateway_cluster::refusals::check_refusals;
 
-    use crate::group_cluster::{GroupLab, Order};
     use crate::kvsrv_cluster::KvsrvImpl;
-    use kvraft_groups::admin::ErrorKind;
-    use kvraft_groups::internal::Condition;
+    use crate::store::group_cluster::{GroupLab, Order};
+    use kvraft_store::sharding::admin::ErrorKind;
+    use kvraft_store::sharding::internal::Condition;
     use labrpc::NodeId;
 
     /// Returns what `/health` of a server is made from, or `None` if the server is down.

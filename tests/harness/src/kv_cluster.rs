@@ -7,19 +7,13 @@ mod implementation;
 mod lab;
 #[cfg(feature = "reference-kv")]
 mod reference;
-#[cfg(any(feature = "reference-kv", feature = "reference-shards"))]
-pub(crate) mod replies;
-#[cfg(feature = "textbook")]
-mod textbook;
-#[cfg(feature = "textbook")]
-mod textbook_lab;
 
 pub use client::{Client, KvTestbed};
 pub use implementation::Lab3;
 pub use lab::{ELECTION_MS, KvLab};
 pub(crate) use lab::{check_disk, check_group};
 #[cfg(feature = "reference-kv")]
-pub use reference::{KvClerkNode, ReferenceKv};
+pub use reference::ReferenceKv;
 
 use crate::Outcome;
 use crate::client_history::{ClientHistory, list_waiters};
@@ -36,13 +30,13 @@ use linearizability::{DEFAULT_LIMIT, Kv, KvOperation, check_kv};
 
 /// The settings of a cluster.
 #[derive(Clone, Debug)]
-pub struct Setup {
+pub struct Setup<C = rsm::Config> {
     /// The number of servers.
     pub servers: usize,
     /// The settings of the network at the start.
     pub network: Network,
     /// The configuration of the servers.
-    pub config: rsm::Config,
+    pub config: C,
     /// Whether monitors check Raft's safety properties after every step. The clients' histories are
     /// checked in any case.
     pub monitors: bool,
@@ -70,6 +64,12 @@ impl Setup {
             monitors: options.monitors.are_on(),
             ..Self::new(scenario.servers)
         }
+    }
+
+    /// Returns the same settings for servers with another kind of configuration.
+    pub fn with_config<C>(self, config: C) -> Setup<C> {
+        let Self { servers, network, monitors, limits, .. } = self;
+        Setup { servers, network, config, monitors, limits }
     }
 }
 
@@ -139,11 +139,8 @@ impl KvCluster {
             (foreign.prepare)(&mut simulation);
         }
         let config = setup.config.clone();
-        // While a snapshot is saved in parts, the log may exceed the limit.
-        let limit = config.max_raft_state.filter(|_| config.part_bytes.is_none());
-        let monitor =
-            simulation.next_cluster(setup.servers, setup.monitors).with_max_raft_state(limit);
-        let monitor = monitor.with_parts(config.part_bytes.is_some());
+        let monitor = simulation.next_cluster(setup.servers, setup.monitors);
+        let monitor = monitor.with_max_raft_state(config.max_raft_state);
         let servers =
             simulation.boot(monitor, Box::new(move |cx, ids| (kv.server)(cx, ids, &config)));
         Self { kv, simulation, setup, servers, clients: 0, calls: ClientHistory::new(Kv) }

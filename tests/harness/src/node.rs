@@ -5,12 +5,8 @@
 //! implementation compiles in seconds.
 
 mod message;
-#[cfg(feature = "reference")]
-mod store;
 
 pub use message::AnyMessage;
-#[cfg(feature = "reference")]
-pub use store::StoreReplica;
 
 use crate::internal::AnyStoreReplica;
 use crate::simulation::Replica;
@@ -320,7 +316,7 @@ impl Node {
         Self::MasterClerk(Box::new(Wrapped::boot(cx, boot)))
     }
 
-    fn as_server(&self) -> Option<&dyn LabServer<Message = AnyMessage>> {
+    pub(crate) fn as_server(&self) -> Option<&dyn LabServer<Message = AnyMessage>> {
         match self {
             Self::Raft(server) => Some(&**server),
             Self::Server(server) => Some(&**server),

@@ -29,7 +29,7 @@ const HASH_MAP: &str = "A `HashMap` is saved in random order: use a `BTreeMap`."
 /// ```
 /// use harness::service::assert_linearizable;
 /// use kvraft::rsm::{Actor, Clients, Config, Server};
-/// use kvraft::store::{Command, Store};
+/// use kvraft_store::{Command, Store};
 /// use labrpc::{Network, NodeId, World};
 /// use raft::Raft;
 /// use std::time::Duration;
@@ -142,7 +142,7 @@ fn explain(undecided: &Undecided) -> String {
 ///
 /// ```
 /// use harness::service::ServiceModel;
-/// use kvraft::store::{Command, Response, Store};
+/// use kvraft_store::{Command, Response, Store};
 /// use linearizability::{History, Verdict, check};
 ///
 /// let mut history = History::default();

@@ -301,7 +301,7 @@ mod tests {
     #[test]
     fn the_manual_has_valid_command_lines() {
         let catalogue = Catalogue::reference();
-        manual::check_with("lab", |words| {
+        support::manual::check_with("lab", |words| {
             let grammar = grammar(&catalogue);
             let words: Vec<_> = words.iter().map(Into::into).collect();
             if check_first_word(&catalogue, &grammar, &words).is_err() {

@@ -43,7 +43,7 @@
 //! | `lab4b` | of `lab4a` and `lab4b` | Raft, [`kvraft::rsm`], the shard master |
 //! | `moves` | of the skeleton | Raft, and the replicated state machine of `rsm` |
 //! | `reference-shards` | none | Raft, [`kvraft::rsm`], and the solutions of labs 4A and 4B |
-//! | `store` | none | Raft, [`kvraft::rsm`] and [`kvraft::store`] |
+//! | `store` | none | Raft, [`kvraft::rsm`] and [`kvraft_store`] |
 //! | `reference`, the default | all | all, and the simulated server |
 //!
 //! The feature `cluster` adds `cluster::main`, which runs a solution of lab 3 as three real
@@ -94,10 +94,7 @@ pub use harness::shard_cluster::{MasterClerkNode, ReferenceShardKv, ShardClerkNo
 pub use harness::simulation::{ApplyRecords, RecordingRaft, Replica};
 pub use harness::{ensure, fail, not_written};
 #[cfg(feature = "reference")]
-pub use harness::{
-    kv_cluster::{KvClerkNode, ReferenceKv},
-    kvsrv_cluster::ReferenceKvsrv,
-};
+pub use harness::{kv_cluster::ReferenceKv, kvsrv_cluster::ReferenceKvsrv};
 pub use scenarios::catalogue::Catalogue;
 pub use {
     harness, kvraft, kvsrv, labgob, labrpc, linearizability, raft, scenarios, shardkv, shardmaster,

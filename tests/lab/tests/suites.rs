@@ -1,4 +1,4 @@
-//! The scenarios of the real store: those of lab 3 on `kvraft::rsm` and `kvraft::store`, and the
+//! The scenarios of the real store: those of lab 3 on `kvraft::rsm` and `kvraft_store`, and the
 //! part `server`. Each lab's crate has the scenarios of its own solution.
 //! Each test runs one seed. After a change, run more: `LAB_SEEDS=100 cargo test`.
 

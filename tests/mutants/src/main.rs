@@ -199,6 +199,6 @@ mod tests {
 
     #[test]
     fn the_manual_has_valid_command_lines() {
-        manual::check::<Arguments>("mutants");
+        support::manual::check::<Arguments>("mutants");
     }
 }

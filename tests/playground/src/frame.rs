@@ -1,16 +1,16 @@
 //! Describes the present moment of a run, for the page and for the terminal.
 
 use crate::action::CLIENTS;
-use crate::rules::Rule;
+use crate::rules::{Rule, memory_of};
 use crate::run::Run;
 use crate::situations::Kind;
 use harness::node::{AnyMessage, Node};
 use kvraft::kv;
-use kvraft::rsm::internal::operation_in;
 use kvraft::rsm::{self, ClientMessage, Request, Service};
-use kvraft::store::{Command, Response, Store};
+use kvraft::server::Store;
 use labrpc::{Event, NodeId, Record, SimTime, World};
 use raft::{AppendOutcome, Index, Message};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use shardkv::StoreOp;
 
@@ -125,14 +125,14 @@ impl Run {
         let replica = node.replica().expect("the reference shows its Raft");
         let (status, view) =
             (replica.status(), replica.view().expect("the reference shows its state"));
-        let memory = serde_json::to_value(raft).expect("a Raft can be serialised");
-        let role = match &memory["role"] {
+        let memory = raft.as_ref().map(memory_of).unwrap_or_default();
+        let role = match &memory[1] {
             _ if copy.is_some() => "down",
             _ if status.is_leader => "leader",
             role if role.get("Candidate").is_some() => "candidate",
             _ => "follower",
         };
-        let timeout = memory["node"]["timers"]["election"].as_f64().unwrap_or_default();
+        let timeout = memory[0]["timers"]["election"].as_f64().unwrap_or_default();
         let timeout =
             ms(world.now()) + (timeout - (world.clock(id) + ahead).as_nanos() as f64) / 1e6;
         let first =
@@ -163,9 +163,7 @@ impl Run {
     fn label(&self, node: &Node, command: &[u8]) -> Option<String> {
         let name = if self.plan.situation.kind != Kind::Sharded {
             match operation_in(command)? {
-                Command::Put { key, value } => {
-                    return Some(format!("{}={}", key.escape_ascii(), value.escape_ascii()));
-                }
+                kv::Op::Put { key, value } => return Some(format!("{key}={value}")),
                 _ => "get", // Clients send nothing else.
             }
         } else if node.group_status().is_some() {
@@ -194,7 +192,7 @@ impl Run {
 fn shape(message: &AnyMessage) -> &'static str {
     use ClientMessage::Request as Asks;
     use shardkv::Message as Sharded;
-    let single = message.downcast_ref::<rsm::Message<Message, Command, Response>>();
+    let single = message.downcast_ref::<kvraft::server::Message>();
     match (single, message.downcast_ref::<Sharded<Message>>()) {
         (Some(rsm::Message::Raft(message)), _) | (_, Some(Sharded::Raft(message))) => match message
         {
@@ -231,9 +229,13 @@ fn state(node: &Node) -> Vec<String> {
     if node.state().is_none_or(|state| store.load(&state).is_err()) {
         return Vec::new();
     }
-    let values = store.values();
-    let pair = |key: &[u8]| {
-        format!("{}={}", key.escape_ascii(), values.get(key).unwrap_or_default().escape_ascii())
-    };
-    values.keys().map(|key| pair(key)).collect()
+    store.values().iter().map(|(key, value)| format!("{key}={value}")).collect()
+}
+
+/// Returns the operation in a log entry, or `None` for a no-op.
+fn operation_in<O: DeserializeOwned>(command: &[u8]) -> Option<O> {
+    match labgob::decode(command).ok()? {
+        rsm::Command::NoOp => None,
+        rsm::Command::Client(Request { op, .. }) | rsm::Command::Internal(op) => Some(op),
+    }
 }

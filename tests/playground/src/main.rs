@@ -50,6 +50,6 @@ fn main() -> ExitCode {
 mod tests {
     #[test]
     fn the_manual_has_valid_command_lines() {
-        manual::check::<super::Arguments>("playground");
+        support::manual::check::<super::Arguments>("playground");
     }
 }

@@ -4,6 +4,7 @@
 //! a field in the Raft's serialised memory.
 
 use labrpc::{Context, Instant, NodeId, Persister};
+use raft::beyond::Recordable;
 use raft::{
     AppendEntries, AppendOutcome, Applied, Config, Consensus, Index, LogId, Message, NotLeader,
     Raft, ReadId, Status, Term, View,
@@ -187,15 +188,20 @@ pub struct Reference {
     last_read: u64,
 }
 
+/// Returns the private fields of a Raft: its node, and then its role.
+pub(crate) fn memory_of(raft: &Raft) -> serde_json::Value {
+    raft.write_memory(serde_json::value::Serializer).expect("a Raft can be serialised")
+}
+
 impl Reference {
     fn breaks(&self, rule: Rule) -> bool {
         self.controls.broken.contains(&rule)
     }
 
     fn set_field(&mut self, path: &str, value: serde_json::Value) {
-        let mut memory = serde_json::to_value(&self.raft).expect("a Raft can be serialised");
+        let mut memory = memory_of(&self.raft);
         *memory.pointer_mut(path).expect("a Raft has this field") = value;
-        self.raft = serde_json::from_value(memory).expect("the value has the type of the field");
+        self.raft = Raft::read_memory(memory).expect("the value has the type of the field");
     }
 
     fn show(&self, cx: &Cx<'_>) {
@@ -227,7 +233,7 @@ impl Reference {
                 "broke a rule",
                 format_args!("commits entry {index}, which is from an earlier term"),
             );
-            self.set_field("/node/commit_index", index.get().into());
+            self.set_field("/0/commit_index", index.get().into());
         }
     }
 }
@@ -242,7 +248,7 @@ impl Consensus for Reference {
             Self { raft, controls, servers: peers.len(), matches, reads, last_read: 0 };
         if let Some(vote) = server.raft.voted_for().filter(|_| server.breaks(Rule::ForgetVote)) {
             cx.note("broke a rule", format_args!("forgets its vote for {vote}"));
-            server.set_field("/node/hard_state/voted_for", serde_json::Value::Null);
+            server.set_field("/0/hard_state/voted_for", serde_json::Value::Null);
         }
         server.show(cx);
         server

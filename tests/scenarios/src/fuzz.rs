@@ -164,8 +164,8 @@ pub struct FuzzCase {
     /// state (other systems). `None` means never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshots: Option<usize>,
-    /// The smallest size of the parts in which the reference saves and sends its snapshots. `None`
-    /// means that they have no parts.
+    /// The smallest size of the parts in which the real server saves and sends its snapshots.
+    /// `None` means that they have no parts. The labs' systems ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part_bytes: Option<usize>,
     /// How servers serve reads: `log` or `index`.
@@ -230,13 +230,7 @@ impl FuzzCase {
     }
 
     fn rsm_config(&self) -> rsm::Config {
-        rsm::Config {
-            raft: self.raft_config(),
-            max_raft_state: self.snapshots,
-            reads: self.reads,
-            part_bytes: self.part_bytes,
-            shares_room: self.system == System::Kv && self.check_quorum,
-        }
+        rsm::Config { raft: self.raft_config(), max_raft_state: self.snapshots, reads: self.reads }
     }
 
     fn fault_phase(&self) -> Duration {

@@ -2,12 +2,13 @@
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the servers are real")]
 
-#[cfg(feature = "appends")]
 pub mod appends;
 pub mod deadline;
 #[cfg(feature = "encoding")]
 pub mod encoding;
 pub mod long;
+#[cfg(feature = "manual")]
+pub mod manual;
 pub mod ports;
 #[cfg(feature = "properties")]
 pub mod properties;

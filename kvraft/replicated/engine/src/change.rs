@@ -5,7 +5,7 @@ mod reasons;
 pub use reasons::{RefusalReason, WaitReason};
 
 use labrpc::NodeId;
-use raft::Member;
+use raft::beyond::Member;
 use serde::{Deserialize, Serialize};
 
 /// A state that the cluster should reach. The operator

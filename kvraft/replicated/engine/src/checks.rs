@@ -1,6 +1,6 @@
-//! Checks that a service can decode what it encodes: see [`Service::checks_encoding`].
+//! Checks that a service can decode what it encodes: see [`Hosted::checks_encoding`].
 
-use super::Service;
+use super::Hosted;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::Any;
@@ -39,7 +39,7 @@ pub fn check_value<T: Serialize + DeserializeOwned>(value: &T) -> Result<(), Str
 }
 
 /// Checks the initial state of a service.
-pub fn check_state<S: Service>(service: &S) -> Result<(), String> {
+pub fn check_state<S: Hosted>(service: &S) -> Result<(), String> {
     if !S::checks_encoding() {
         return Ok(());
     }
@@ -71,7 +71,7 @@ impl<S> Default for TrialLoad<S> {
     }
 }
 
-impl<S: Service> TrialLoad<S> {
+impl<S: Hosted> TrialLoad<S> {
     pub fn new(initial: &S) -> Self {
         let initial = S::checks_encoding().then(|| initial.clone());
         let saved = initial.as_ref().and_then(saved);
@@ -81,7 +81,7 @@ impl<S: Service> TrialLoad<S> {
     /// Returns whether the part that `saving` has just made can be loaded.
     pub fn accepts(&mut self, saving: &S, part: &[u8], is_first: bool) -> bool {
         // Such a service checks its parts, and logs the reason.
-        if let Some(why) = (S::HOOKS.save_error)(saving) {
+        if let Some(why) = saving.save_error() {
             self.error = Some(why.into());
             return false;
         }
@@ -119,6 +119,6 @@ impl<S: Service> TrialLoad<S> {
 }
 
 /// A service that has parts may lack `save`, which real servers don't need.
-fn saved(service: &impl Service) -> Option<Vec<u8>> {
+fn saved(service: &impl Hosted) -> Option<Vec<u8>> {
     catch_unwind(AssertUnwindSafe(|| service.save())).ok()
 }

@@ -1,39 +1,15 @@
 //! The configuration of a server.
 
+use kvraft::rsm::Reads;
 use serde::{Deserialize, Serialize};
 
-/// How reads are served.
-///
-/// ```
-/// use kvraft::rsm::Reads;
-/// assert_eq!(Reads::default(), Reads::Log);
-/// ```
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Reads {
-    /// Through the log, like writes.
-    #[default]
-    Log,
-    /// By the leader without a log entry, after it has confirmed that it still leads (the
-    /// dissertation, section 6.4). If the Raft below doesn't support this, reads go through the
-    /// log.
-    Index,
-}
-
-/// The configuration of a [`Server`](super::Server).
-///
-/// ```
-/// use kvraft::rsm::{Config, Reads};
-/// let config = Config { max_raft_state: Some(1_000), reads: Reads::Index, ..Config::default() };
-/// assert_eq!(config.raft.snapshot_tail, 0);
-/// ```
+/// The configuration of a [`Server`](super::Server). The first three fields are those of
+/// [`kvraft::rsm::Config`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Config {
-    /// Raft's configuration. Entries that stay in the log because of `snapshot_tail` count towards
-    /// `max_raft_state`.
+    /// Raft's configuration.
     pub raft: raft::Config,
-    /// The server takes a snapshot when the Raft state (term, vote and log) is larger than this
-    /// number of bytes: the labs' `maxraftstate`. `None` disables snapshots.
-    #[doc(alias = "maxraftstate")]
+    /// The size of the log, in bytes, at which to take a snapshot. `None` means never.
     pub max_raft_state: Option<usize>,
     /// How reads are served.
     pub reads: Reads,
@@ -43,6 +19,13 @@ pub struct Config {
     pub shares_room: bool,
     /// Saves, sends and loads snapshots in parts of about this many bytes, so that a large state
     /// doesn't stop the server. All servers need the same setting. `None` treats the state as a
-    /// whole. Ignored if Raft [doesn't show its snapshots](raft::Consensus::SHOWS_SNAPSHOTS).
+    /// whole.
     pub part_bytes: Option<usize>,
+}
+
+impl From<kvraft::rsm::Config> for Config {
+    fn from(config: kvraft::rsm::Config) -> Self {
+        let kvraft::rsm::Config { raft, max_raft_state, reads } = config;
+        Self { raft, max_raft_state, reads, shares_room: false, part_bytes: None }
+    }
 }

@@ -18,9 +18,9 @@
 //! | [`SessionId::OWN`] | client 0, since `u64::MAX` |
 //! | `NoAnswer::UNDECODABLE` | `Superseded`, which the latest operation of a session never is |
 
-use crate::internal::{ChangeRequest, Envelope, ExecutionResults};
 use crate::levels::Notice;
 use crate::server::{CatchUpNotice, Control, PeerMessage};
+use crate::{ChangeRequest, Envelope, ExecutionResults};
 use crate::{ClientId, NoAnswer, PartMessage, SessionId};
 use labgob::internal::decode_long_prefix;
 use serde::Serialize;
@@ -191,7 +191,7 @@ impl fmt::Debug for PartMessage {
 
 impl NoAnswer {
     /// The outcome of [`Gateway::start`](crate::Gateway::start) if the operation is done, but
-    /// its reply [can't be decoded](crate::Service::checks_encoding). It has the value of
+    /// its reply [can't be decoded](crate::Hosted::checks_encoding). It has the value of
     /// `Superseded`, which only [`start_once`](crate::Gateway::start_once) gets otherwise.
     pub const UNDECODABLE: Self = Self::Superseded;
 }

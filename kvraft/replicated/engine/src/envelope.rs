@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 ///
 /// - **A message can go to any server.** A server that doesn't know the kind ignores it, and keeps
 ///   the connection. So the sender must work without an answer, or wait until the receiver has the
-///   [level](super::Service::level) that added the kind. The message leaves after the sender's
+///   [level](super::Hosted::level) that added the kind. The message leaves after the sender's
 ///   sync, unless `PartMessage::may_leave` names its kind.
 /// - **A response answers only a command of the level that added its kind.** The asking server
 ///   needs an answer, so it can't ignore one.
@@ -28,7 +28,7 @@ use serde::de::DeserializeOwned;
 /// `Server::on_message`.
 ///
 /// ```
-/// use kvraft::rsm::internal::Envelope;
+/// use kvraft_engine::Envelope;
 ///
 /// const GREETING: u32 = 1_000;
 /// let message = Envelope::new(GREETING, &"hello").into_message();

@@ -1,5 +1,5 @@
 //! Operations that only the leader runs: see
-//! [`Hooks::execution_level`](super::hooks::Hooks::execution_level).
+//! [`Hosted::execution_level`](super::Hosted::execution_level).
 //!
 //! The leader keeps such requests. Between two steps, its driver runs them together, in an
 //! *execution*, and the leader proposes their effects. The effects must meet exactly the state from

@@ -12,14 +12,14 @@ pub use recording::GatewayCall;
 use super::change::ChangeOutcome;
 use super::server::{Control, Host, MessageOf};
 use super::{
-    ClientId, ClientMessage, Message, Once, OnceOp, Outcome, Reply, Request, Seq, Server, Service,
+    ClientId, ClientMessage, Hosted, Message, Once, OnceOp, Outcome, Reply, Request, Seq, Server,
     SessionId,
 };
 use labrpc::times;
 use labrpc::{Context, Instant, NodeId, Persister, Process};
 use pending::{Pending, REQUEST_TIMEOUT, SlowAnswer};
-use raft::Consensus;
-use serde::de::DeserializeOwned;
+use raft::beyond::Extensions;
+use raft::beyond::Recordable;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -45,8 +45,9 @@ type Cx<'a, S, R> = Context<'a, MessageOf<Once<S>, R>>;
 /// ones later.
 ///
 /// ```
-/// use kvraft::rsm::{Config, Gateway, Once, Outcome, Server};
-/// use kvraft::store::{Command, Response, Store};
+/// use kvraft::rsm::Outcome;
+/// use kvraft_engine::{Config, Gateway, Once, Server};
+/// use kvraft_store::{Command, Response, Store};
 /// use labrpc::{Network, NodeId, World};
 /// use raft::Raft;
 /// use std::time::Duration;
@@ -75,8 +76,8 @@ type Cx<'a, S, R> = Context<'a, MessageOf<Once<S>, R>>;
 /// the fields, so the fields keep their types and their order. Only [`resume`](Gateway::resume)
 /// makes a decoded gateway usable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(bound(serialize = "R: Serialize", deserialize = "R: DeserializeOwned"))]
-pub struct Gateway<S: Service, R: Consensus> {
+#[serde(bound = "R: Recordable")]
+pub struct Gateway<S: Hosted, R: Extensions> {
     server: Server<Once<S>, R>,
     /// The client id of the first session. The other sessions have the next ids.
     first_id: u64,
@@ -141,7 +142,7 @@ struct Timeout {
     seq: Seq,
 }
 
-impl<S: Service, R: Consensus> Gateway<S, R> {
+impl<S: Hosted, R: Extensions> Gateway<S, R> {
     /// Adds a gateway to a server that has just booted.
     pub fn new(cx: &mut Cx<'_, S, R>, mut server: Server<Once<S>, R>) -> Self {
         server.host = Host::Gateway;
@@ -426,7 +427,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     }
 }
 
-impl<S: Service, R: Consensus> Process for Gateway<S, R> {
+impl<S: Hosted, R: Extensions> Process for Gateway<S, R> {
     type Message = MessageOf<Once<S>, R>;
 
     fn on_message(&mut self, cx: &mut Cx<'_, S, R>, from: NodeId, message: Self::Message) {

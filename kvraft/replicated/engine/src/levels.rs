@@ -1,7 +1,7 @@
 //! Programs of different versions in one cluster.
 //!
 //! A later version of a service has operations that earlier ones don't understand. They have a
-//! higher *level* ([`Service::needs`](super::Service::needs)). An earlier program would skip them:
+//! higher *level* ([`Hosted::needs`](super::Hosted::needs)). An earlier program would skip them:
 //!
 //! 1. Servers 1 and 2 run the new program, and 3 the old one. Leader 1 appends a new kind of write.
 //!    It is committed and answered.

@@ -1,4 +1,4 @@
-//! How stored bytes say which [level](super::Service::level) a program needs for them.
+//! How stored bytes say which [level](super::Hosted::level) a program needs for them.
 
 /// Stands before a level. Bytes of level 0 have neither, so they are those of the first release.
 #[derive(Clone, Copy)]

@@ -1,11 +1,10 @@
 //! Reads the state from the disk of a stopped server, as when its cluster has lost its majority.
 
-use super::hooks::Wrapper;
 use super::long_entries::EntryReader;
 use super::mark::Mark;
 use super::message::Command;
 use super::server::{Joiner, Pieces};
-use super::{Manifest, Once, Request, Service, level_of_state};
+use super::{Hosted, Manifest, Once, Request, level_of_state};
 use labrpc::{Context, Instant, NodeId, Notes, Persister, Rng};
 use raft::{Applied, Consensus, Index, LogId, Raft, Term};
 use std::io;
@@ -20,7 +19,7 @@ pub struct OfflineReplica<D> {
 }
 
 /// The state after the whole log of an [`OfflineReplica`].
-pub struct OfflineState<S: Service> {
+pub struct OfflineState<S: Hosted> {
     state: Once<S>,
     /// The level that a program needs for the state.
     level: u16,
@@ -57,7 +56,7 @@ impl<D: Persister> OfflineReplica<D> {
     /// Returns the state after the whole log, because the disk doesn't say what is committed.
     /// `service` must be in its initial state. `is_embedded` says whether the servers
     /// [stop](super::Gateway::embed) at an entry that they can't decode.
-    pub fn state<S: Service>(
+    pub fn state<S: Hosted>(
         &self,
         service: S,
         is_embedded: bool,
@@ -116,7 +115,7 @@ fn raise_term(disk: &mut dyn Persister) {
     disk.save_state(&state);
 }
 
-impl<S: Service> OfflineState<S> {
+impl<S: Hosted> OfflineState<S> {
     /// Takes a copy of a running service that knows its level, after this
     /// many [writes](Once::writes).
     pub fn of_copy(service: S, writes: u64) -> Self {
@@ -182,7 +181,7 @@ impl<S: Service> OfflineState<S> {
 
     /// Returns the service, to change it before it is saved.
     pub fn service_mut(&mut self) -> &mut S {
-        self.state.inner_mut()
+        self.state.service_mut()
     }
 
     /// Passes the parts that a server would save for this state to `write`, without the sessions.
@@ -193,12 +192,11 @@ impl<S: Service> OfflineState<S> {
         let Self { mut state, level, .. } = self;
         state.drop_sessions();
         let (mut first, mut pieces) = (Vec::new(), Pieces::default());
-        Mark::STATE
-            .write((Once::HOOKS.state_level)(&mut state).map_or(level, |level| *level), &mut first);
+        Mark::STATE.write(state.state_level().map_or(level, |level| *level), &mut first);
         first.append(&mut state.first_part());
         let mut next = Some(pieces.cut(first, PART_BYTES));
         while let Some(part) = next {
-            if let Some(why) = (Once::HOOKS.save_error)(&state) {
+            if let Some(why) = state.save_error() {
                 return Err(io::Error::other(format!("the state can't be saved: {why}")));
             }
             write(&part)?;

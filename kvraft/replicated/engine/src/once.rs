@@ -26,8 +26,9 @@
 
 mod memory;
 
-use super::hooks::{Hooks, Identity, Wrapper};
-use super::{ClientId, NoAnswer, Outcome, Seq, Service, Sessions, Stamp};
+use super::hosted::{Identity, Situation};
+use super::turns::{Ask, Claim};
+use super::{ClientId, Hosted, NoAnswer, Outcome, Seq, Sessions, Stamp};
 use memory::Memory;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -53,8 +54,9 @@ const FORGETS: u64 = u64::MAX;
 /// This adds at most 15 MiB to a snapshot of the service.
 ///
 /// ```
-/// use kvraft::rsm::{ClientId, NoAnswer, Once, OnceOp, Outcome, Seq, Service, SessionId};
-/// use kvraft::store::{Command, Response, Store};
+/// use kvraft::rsm::{ClientId, Outcome, Seq};
+/// use kvraft_engine::{Hosted, NoAnswer, Once, OnceOp, SessionId};
+/// use kvraft_store::{Command, Response, Store};
 ///
 /// let mut store = Once::new(Store::default());
 /// let session = SessionId { client: ClientId::new(1), since: store.writes() };
@@ -69,7 +71,7 @@ const FORGETS: u64 = u64::MAX;
 /// assert_eq!(store.apply(&append(1)), Outcome::Done(Err(NoAnswer::Superseded)));
 /// ```
 #[derive(Clone, Debug)]
-pub struct Once<S: Service> {
+pub struct Once<S: Hosted> {
     service: S,
     min_sessions: usize,
     min_results: usize,
@@ -80,7 +82,8 @@ pub struct Once<S: Service> {
 /// The name of a session.
 ///
 /// ```
-/// use kvraft::rsm::{ClientId, SessionId};
+/// use kvraft::rsm::ClientId;
+/// use kvraft_engine::SessionId;
 /// let session = SessionId { client: ClientId::new(255), since: 7 };
 /// assert_eq!(session.to_string(), "7-ff");
 /// assert_eq!("7-ff".parse(), Ok(session));
@@ -122,7 +125,7 @@ pub struct OnceOp<O> {
     pub op: O,
 }
 
-impl<S: Service> Once<S> {
+impl<S: Hosted> Once<S> {
     /// Wraps a service that has done nothing yet.
     pub fn new(service: S) -> Self {
         Self::with_min_sessions(service, MIN_SESSIONS)
@@ -143,7 +146,7 @@ impl<S: Service> Once<S> {
         Self { min_results, ..self }
     }
 
-    /// Lets the server understand no higher [level](Service::level), as if it ran an earlier
+    /// Lets the server understand no higher [level](Hosted::level), as if it ran an earlier
     /// version of the service. For tests.
     #[must_use]
     pub fn with_max_level(self, max_level: u16) -> Self {
@@ -155,8 +158,12 @@ impl<S: Service> Once<S> {
         &self.service
     }
 
+    pub(crate) fn service_mut(&mut self) -> &mut S {
+        &mut self.service
+    }
+
     /// Returns how many writes have been done, or more if clusters [share their
-    /// counts](Service::shares_count).
+    /// counts](Hosted::shares_count).
     pub fn writes(&self) -> u64 {
         self.memory.writes
     }
@@ -166,7 +173,7 @@ impl<S: Service> Once<S> {
         self.memory.latest_number(session)
     }
 
-    /// Removes the sessions from the [first part](Service::first_part) of a saved state, so that
+    /// Removes the sessions from the [first part](Hosted::first_part) of a saved state, so that
     /// another cluster can begin with it. That cluster refuses the sessions of the old one: it
     /// doesn't know what they have done since the state was saved.
     ///
@@ -246,7 +253,7 @@ impl<S: Service> Once<S> {
     }
 
     fn identify_first(op: &OnceOp<S::Op>) -> Option<Identity<S::Reply>> {
-        if op.seq == Seq::new(1) { (S::HOOKS.identify)(&op.op) } else { None }
+        if op.seq == Seq::new(1) { S::identify(&op.op) } else { None }
     }
 
     /// Wraps a copy of a service that has done this many writes. It remembers no sessions.
@@ -256,22 +263,16 @@ impl<S: Service> Once<S> {
 
     fn is_remembered(op: &OnceOp<S::Op>) -> bool {
         // A client can name this session, too.
-        let is_own =
-            op.session == SessionId::OWN && S::tick().is_some() && S::is_idempotent(&op.op);
+        let is_own = op.session == SessionId::OWN && S::is_idempotent(&op.op);
         !S::is_read(&op.op) && !is_own
     }
 }
 
-impl<S: Service> Service for Once<S> {
+impl<S: Hosted> Hosted for Once<S> {
     type Op = OnceOp<S::Op>;
     type Reply = Result<S::Reply, NoAnswer>;
 
-    const HOOKS: Hooks<Self> = Hooks {
-        undecodable_reply: || S::checks_encoding().then_some(Err(NoAnswer::UNDECODABLE)),
-        // A request from another group gets any session of the gateway, so only its own one tells.
-        sender: |op| S::shares_count(&op.op).then_some(op.session.client),
-        ..Hooks::FORWARDED
-    };
+    const TIME_OF_DAY_LEVEL: Option<u16> = S::TIME_OF_DAY_LEVEL;
 
     fn apply(&mut self, op: &Self::Op) -> Outcome<Self::Reply> {
         if S::shares_count(&op.op) && Self::is_remembered(op) {
@@ -308,12 +309,8 @@ impl<S: Service> Service for Once<S> {
         S::is_read(&op.op)
     }
 
-    fn is_idempotent(_: &Self::Op) -> bool {
-        true
-    }
-
-    fn stamp(op: &mut Self::Op, stamp: Stamp) {
-        S::stamp(&mut op.op, stamp);
+    fn stamp(&self, op: &mut Self::Op, stamp: Stamp) {
+        self.service.stamp(&mut op.op, stamp);
     }
 
     fn time_left(&self, now: Stamp) -> Option<Duration> {
@@ -406,28 +403,61 @@ impl<S: Service> Service for Once<S> {
     fn fault(&self) -> Option<&str> {
         self.service.fault()
     }
-}
 
-impl<S: Service> Wrapper for Once<S> {
-    type Inner = S;
-
-    fn inner(&self) -> &S {
-        &self.service
+    fn undecodable_reply() -> Option<Self::Reply> {
+        S::checks_encoding().then_some(Err(NoAnswer::UNDECODABLE))
     }
 
-    fn inner_mut(&mut self) -> &mut S {
-        &mut self.service
+    /// A request from another group gets any session of the gateway, so only its own one tells.
+    fn sender(op: &Self::Op) -> Option<ClientId> {
+        S::shares_count(&op.op).then_some(op.session.client)
     }
 
-    fn inner_op(op: &Self::Op) -> &S::Op {
-        &op.op
+    fn growth(&self, op: &Self::Op) -> usize {
+        self.service.growth(&op.op)
     }
 
-    fn inner_op_mut(op: &mut Self::Op) -> &mut S::Op {
-        &mut op.op
+    fn would_fill(&self, bytes: usize) -> bool {
+        self.service.would_fill(bytes)
     }
 
-    fn outer_reply(reply: S::Reply) -> Self::Reply {
-        Ok(reply)
+    fn execution_level(&self, op: &Self::Op, situation: Situation) -> Option<u16> {
+        self.service.execution_level(&op.op, situation)
+    }
+
+    fn piece_bytes(&self) -> Option<usize> {
+        self.service.piece_bytes()
+    }
+
+    fn may_span_entries(op: &Self::Op) -> bool {
+        S::may_span_entries(&op.op)
+    }
+
+    fn abandoned(request: &Self::Op, effects: &Self::Op) -> Option<Self::Reply> {
+        S::abandoned(&request.op, &effects.op).map(Ok)
+    }
+
+    fn asks_for_turn(op: &Self::Op) -> Option<Ask> {
+        S::asks_for_turn(&op.op)
+    }
+
+    fn ends_turn(op: &Self::Op) -> bool {
+        S::ends_turn(&op.op)
+    }
+
+    fn disturbs(op: &Self::Op, claim: &dyn Claim) -> bool {
+        S::disturbs(&op.op, claim)
+    }
+
+    fn fixed_addresses(&self) -> Option<&[String]> {
+        self.service.fixed_addresses()
+    }
+
+    fn state_level(&mut self) -> Option<&mut u16> {
+        self.service.state_level()
+    }
+
+    fn save_error(&self) -> Option<&str> {
+        self.service.save_error()
     }
 }

@@ -1,6 +1,6 @@
 //! The setup of a real server, as stored in its [recording](labrpc::recording).
 
-use crate::{Config, Gateway, MessageOf, Once, Server, Service};
+use crate::{Config, Gateway, Hosted, MessageOf, Once, Server};
 use labrpc::{Context, NodeId};
 use raft::Raft;
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ pub struct Setup {
 
 impl Setup {
     /// Describes a server of the service `S`.
-    pub fn of<S: Service>(servers: u16, config: Config, max_data: usize) -> Self {
+    pub fn of<S: Hosted>(servers: u16, config: Config, max_data: usize) -> Self {
         Self { service: recorded_name::<S>(), servers, config, max_data }
     }
 
@@ -47,7 +47,7 @@ impl Setup {
     }
 
     /// Boots the server. `service` must be in its initial state.
-    pub fn boot<S: Service>(
+    pub fn boot<S: Hosted>(
         &self,
         cx: &mut Context<'_, MessageOf<Once<S>, Raft>>,
         service: S,
@@ -64,7 +64,7 @@ impl Setup {
     ///
     /// # Errors
     /// If the memory can't be that of this server.
-    pub fn replay<S: Service>(
+    pub fn replay<S: Hosted>(
         &self,
         cx: &mut Context<'_, MessageOf<Once<S>, Raft>>,
         memory: Option<&[u8]>,
@@ -77,7 +77,7 @@ impl Setup {
     }
 
     /// Returns the type of the recorded service if it isn't `S`.
-    pub fn other_service<S: Service>(&self) -> Option<&str> {
+    pub fn other_service<S: Hosted>(&self) -> Option<&str> {
         let name = self.service.split(FLAGS).next()?;
         (name != recorded_name::<S>()).then_some(name)
     }

@@ -5,7 +5,7 @@ mod check;
 use super::long_entries::Cutter;
 use super::turns::{self, Ask, Claim, Turns};
 use super::waiting::{WaitingClient, WaitingClients};
-use super::{ClientId, Request, Seq, Service};
+use super::{ClientId, Hosted, Request, Seq};
 use labrpc::{Instant, NodeId};
 use raft::Index;
 use serde::{Deserialize, Serialize};
@@ -65,7 +65,7 @@ impl<O> Kept<O> {
 
 /// A write whose operation is final, but not completely in the log.
 #[derive(Clone, Debug)]
-pub struct Proposal<S: Service> {
+pub struct Proposal<S: Hosted> {
     pub kept: Kept<()>,
     pub stage: Stage<S::Op>,
     /// Its answer if the disks become full. Without one, its client must retry.
@@ -121,7 +121,7 @@ pub enum Arrival<T> {
 /// kept.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
-pub struct Requests<S: Service> {
+pub struct Requests<S: Hosted> {
     /// In the log, or confirming.
     pub at_raft: WaitingClients<S::Op>,
     /// Each with the index that must be applied first.
@@ -150,7 +150,7 @@ pub struct Requests<S: Service> {
     busy_at: Option<Instant>,
 }
 
-impl<S: Service> Default for Requests<S> {
+impl<S: Hosted> Default for Requests<S> {
     fn default() -> Self {
         Self {
             at_raft: WaitingClients::default(),
@@ -167,7 +167,7 @@ impl<S: Service> Default for Requests<S> {
     }
 }
 
-impl<S: Service> Requests<S> {
+impl<S: Hosted> Requests<S> {
     /// Returns how many requests Raft knows of.
     pub fn count_at_raft(&self) -> usize {
         self.at_raft.len() + self.confirmed.len()
@@ -457,7 +457,7 @@ impl<S: Service> Requests<S> {
     }
 }
 
-impl<S: Service> turns::Requests for Requests<S> {
+impl<S: Hosted> turns::Requests for Requests<S> {
     fn is_under_way(&self, client: ClientId) -> bool {
         let first_kept = self.copies.range((client, Seq::default())..).next();
         first_kept.is_some_and(|((of, _), _)| *of == client)
@@ -467,6 +467,6 @@ impl<S: Service> turns::Requests for Requests<S> {
 
     /// Held requests don't count, because they keep their order with later ones.
     fn may_disturb(&self, claim: &dyn Claim) -> bool {
-        self.writes().any(|op| (S::HOOKS.disturbs)(op, claim))
+        self.writes().any(|op| S::disturbs(op, claim))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::mark::Mark;
 use super::server::{Joiner, Pieces};
-use super::{Manifest, Once, Service};
+use super::{Hosted, Manifest, Once};
 use labrpc::Persister;
 use raft::Index;
 
@@ -13,8 +13,8 @@ const PIECE_BYTES: usize = 256 << 10;
 /// need the same state.
 ///
 /// ```
-/// use kvraft::rsm::{Once, Restore, Service};
-/// use kvraft::store::Store;
+/// use kvraft_engine::{Hosted, Once, Restore};
+/// use kvraft_store::Store;
 /// use labrpc::Disk;
 /// use raft::Index;
 ///
@@ -26,13 +26,13 @@ const PIECE_BYTES: usize = 256 << 10;
 /// # Ok::<_, labgob::Error>(())
 /// ```
 #[derive(Debug)]
-pub struct Restore<S: Service> {
+pub struct Restore<S: Hosted> {
     service: Once<S>,
     saved: Manifest,
     joiner: Joiner,
 }
 
-impl<S: Service> Restore<S> {
+impl<S: Hosted> Restore<S> {
     /// Begins with a service in its initial state.
     pub fn new(service: S) -> Self {
         let saved = Manifest { set: 1, parts: 0, bytes: 0 };

@@ -44,21 +44,21 @@ use super::members::Changes;
 use super::message::CommandRef;
 use super::requests::Requests;
 use super::window::Unapplied;
-use super::{ClientMessage, Config, Message, Service};
+use super::{ClientMessage, Config, Hosted, Message};
 use busy::Busy;
 use labrpc::{Context, Instant, Kind, NodeId, Persister, Process, Wire, times};
 use memory::Skipped;
 use parts::Parts;
+use raft::beyond::{Extensions, Recordable};
 use raft::{Consensus, Index, LogId, Term};
 use roll_call::RollCall;
 use room::Room;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use ticks::Ticks;
 
 /// The message type of a service's servers and clerks.
 pub type MessageOf<S, R> =
-    Message<<R as Consensus>::Message, <S as Service>::Op, <S as Service>::Reply>;
+    Message<<R as Consensus>::Message, <S as Hosted>::Op, <S as Hosted>::Reply>;
 
 type Cx<'a, S, R> = Context<'a, MessageOf<S, R>>;
 
@@ -95,33 +95,13 @@ impl Host {
 
 /// A replica of a service, driven as a [`Process`].
 ///
-/// ```
-/// use kvraft::rsm::{Actor, ClientId, ClientMessage, Config, Request, Seq, Server};
-/// use kvraft::store::{Command, Store};
-/// use labrpc::{Network, NodeId, Process, World};
-/// use raft::Raft;
-/// use std::time::Duration;
-///
-/// let mut world = World::new(1, Network::reliable());
-/// let me = NodeId::new(0);
-/// let boot = Server::<Store, Raft>::boot;
-/// world.add(move |cx| boot(cx, &[me], Store::default(), Config::default()));
-/// world.run_for(Duration::from_secs(1)); // it elects itself
-///
-/// let op = Command::Put { key: "x".into(), value: "1".into() };
-/// let request = Request { client: ClientId::new(1), seq: Seq::new(1), op };
-/// let message = ClientMessage::Request(request).into();
-/// world.poke(me, |server, cx| server.on_message(cx, me, message));
-/// assert_eq!(world.node(me).unwrap().service().values().get(b"x"), Some(b"1".as_slice()));
-/// assert_eq!(world.node(me).unwrap().applied(), raft::Index::new(2), "entry 1 is a no-op");
-/// ```
-///
 /// Its serialized form is its memory, which [`Gateway::resume`](super::Gateway::resume) needs to
 /// recreate it. Recordings contain it without the names of the fields, so the fields keep their
 /// types and their order. Only `Gateway::resume` makes a decoded server usable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(bound(serialize = "R: Serialize", deserialize = "R: DeserializeOwned"))]
-pub struct Server<S: Service, R: Consensus> {
+#[serde(bound = "R: Recordable")]
+pub struct Server<S: Hosted, R: Extensions> {
+    #[serde(serialize_with = "R::write_memory", deserialize_with = "R::read_memory")]
     raft: R,
     /// The state is on the disk, as a snapshot and later log entries.
     #[serde(skip)]
@@ -180,15 +160,14 @@ pub struct Server<S: Service, R: Consensus> {
     command_buffer: Vec<u8>,
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Starts a replica from its disk. `servers` lists all replicas, including this one, in the
     /// same order everywhere. `service` must be in its initial state.
-    pub fn boot(cx: &mut Cx<'_, S, R>, servers: &[NodeId], service: S, mut config: Config) -> Self {
-        config.part_bytes = config.part_bytes.filter(|_| R::SHOWS_SNAPSHOTS);
+    pub fn boot(cx: &mut Cx<'_, S, R>, servers: &[NodeId], service: S, config: Config) -> Self {
         let mut outbox = Vec::new();
         let mut raft = R::boot(&mut cx.nested(&mut outbox), servers, config.raft.clone());
-        // It must act as in a replay. The runtime tells removed servers, so Raft needn't.
-        raft.resume(&[]).expect("there is nothing to decode");
+        // The runtime tells removed servers, so Raft needn't.
+        raft.turn_off_removal_notices();
         let mut server = Self {
             raft,
             trial: config.part_bytes.map(|_| TrialLoad::new(&service)).unwrap_or_default(),
@@ -294,7 +273,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 }
 
-impl<S: Service, R: Consensus> Process for Server<S, R> {
+impl<S: Hosted, R: Extensions> Process for Server<S, R> {
     type Message = MessageOf<S, R>;
 
     fn on_message(&mut self, cx: &mut Cx<'_, S, R>, from: NodeId, message: Self::Message) {

@@ -18,7 +18,7 @@
 //! - Clients get their turns in the order in which they have asked.
 
 use super::requests::Kept;
-use super::{ClientId, Service};
+use super::{ClientId, Hosted};
 use labrpc::Instant;
 use std::any::Any;
 use std::collections::VecDeque;
@@ -64,7 +64,7 @@ enum Phase<O> {
 
 #[derive(Clone, Debug)]
 struct Turn<O> {
-    /// The [sender](crate::hooks::Hooks::sender) that has the turn.
+    /// The [sender](crate::Hosted::sender) that has the turn.
     owner: ClientId,
     /// The client that has passed on its latest request.
     client: ClientId,
@@ -85,8 +85,8 @@ impl<O> Turn<O> {
     }
 }
 
-fn owner<S: Service>(kept: &Kept<S::Op>) -> ClientId {
-    (S::HOOKS.sender)(&kept.request.op).unwrap_or(kept.request.client)
+fn owner<S: Hosted>(kept: &Kept<S::Op>) -> ClientId {
+    S::sender(&kept.request.op).unwrap_or(kept.request.client)
 }
 
 /// What turns must know of the leader's other requests.
@@ -138,11 +138,7 @@ impl<O> Turns<O> {
     }
 
     /// Keeps a request that must wait. Returns any other request.
-    pub fn admit<S: Service<Op = O>>(
-        &mut self,
-        kept: Kept<O>,
-        ask: Option<Ask>,
-    ) -> Option<Kept<O>> {
+    pub fn admit<S: Hosted<Op = O>>(&mut self, kept: Kept<O>, ask: Option<Ask>) -> Option<Kept<O>> {
         let owner = owner::<S>(&kept);
         if let Some(own) = self.given.iter_mut().find(|it| it.owner == owner && it.is_active()) {
             own.client = kept.request.client;
@@ -150,7 +146,7 @@ impl<O> Turns<O> {
             if let Some(ask) = ask {
                 own.claims.push(ask.claim);
             }
-            if matches!(own.phase, Phase::Open) && (S::HOOKS.ends_turn)(&kept.request.op) {
+            if matches!(own.phase, Phase::Open) && S::ends_turn(&kept.request.op) {
                 own.phase = Phase::Ending;
             }
             return Some(kept);
@@ -165,13 +161,13 @@ impl<O> Turns<O> {
         None
     }
 
-    fn keeps_out<S: Service<Op = O>>(&self, kept: &Kept<O>) -> bool {
+    fn keeps_out<S: Hosted<Op = O>>(&self, kept: &Kept<O>) -> bool {
         let mut claims = self.given.iter().filter(|it| it.is_active()).flat_map(Turn::claims);
-        claims.any(|claim| (S::HOOKS.disturbs)(&kept.request.op, claim))
+        claims.any(|claim| S::disturbs(&kept.request.op, claim))
     }
 
     /// Ends and begins turns. Returns the requests that can go on, in their order.
-    pub fn advance<S: Service<Op = O>>(
+    pub fn advance<S: Hosted<Op = O>>(
         &mut self,
         now: Instant,
         others: &impl Requests,
@@ -227,7 +223,7 @@ impl<O> Turns<O> {
     }
 
     /// Gives turns to the clients whose claims are free. One that waits too long goes without.
-    fn begin_turns<S: Service<Op = O>>(&mut self, now: Instant, ready: &mut Vec<Kept<O>>) {
+    fn begin_turns<S: Hosted<Op = O>>(&mut self, now: Instant, ready: &mut Vec<Kept<O>>) {
         for (ask, kept) in mem::take(&mut self.asking) {
             let is_free =
                 !self.given.iter().flat_map(Turn::claims).any(|it| ask.claim.overlaps(it));

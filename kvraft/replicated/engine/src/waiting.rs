@@ -2,7 +2,7 @@
 //!
 //! This list is lost in a crash, and that is fine: a client without a reply retries.
 
-use super::ids::{ClientId, Seq};
+use super::{ClientId, Seq};
 use labrpc::NodeId;
 use raft::{Index, LogId, ReadId};
 use serde::{Deserialize, Serialize};

@@ -36,7 +36,7 @@ pub struct Unapplied {
     pub bytes: usize,
     /// The last operation that may span entries. Even a short one can make long values.
     pub last_large: Index,
-    /// The [growth](crate::hooks::Hooks::growth) of all requests since the log was last wholly
+    /// The [growth](crate::Hosted::growth) of all requests since the log was last wholly
     /// applied. Recordings have it in a section of its own.
     #[serde(skip)]
     pub growth: usize,

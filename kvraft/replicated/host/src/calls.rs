@@ -9,8 +9,8 @@ use crate::dispatch::Cx;
 use crate::pace::{Pace, Stopwatch};
 use crate::protocol::{CallError, Server};
 use crate::throttle::Throttle;
-use kvraft_rsm::internal::check_value;
-use kvraft_rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
+use kvraft::rsm::{Outcome, Seq};
+use kvraft_engine::{Hosted, NoAnswer, SessionId, check_value};
 use labrpc::Instant;
 use runtime::{Frontend, Status};
 use std::collections::VecDeque;
@@ -50,7 +50,7 @@ pub trait Waiting {
 pub type OnCalled<'a, T> = &'a mut dyn FnMut(usize, Result<Outcome<T>, NoAnswer>) -> Instant;
 
 /// A frontend that also takes operations from the program.
-pub trait Callable<S: Service>: Frontend<Server<S>> {
+pub trait Callable<S: Hosted>: Frontend<Server<S>> {
     /// Returns false while the server can't pass an operation on, as when it has just been added.
     fn can_start(&self, server: &Server<S>, op: &S::Op, has_session: bool) -> bool;
 
@@ -82,7 +82,7 @@ pub trait Callable<S: Service>: Frontend<Server<S>> {
 }
 
 /// Returns whether the servers could decode an operation. If not, logs why.
-pub(crate) fn is_decodable<S: Service>(op: &S::Op) -> bool {
+pub(crate) fn is_decodable<S: Hosted>(op: &S::Op) -> bool {
     let log = |why: &String| {
         log::error!(target: LOG, "an operation can't be decoded: {why}: {:.1000}", format!("{op:?}"));
     };
@@ -103,7 +103,7 @@ pub type CallResult<T> = Result<Outcome<T>, Failure>;
 
 /// The calls of a program. A `C` says who waits for each.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
-pub struct Calls<S: Service, C> {
+pub struct Calls<S: Hosted, C> {
     /// How long a call may take.
     pub timeout: Duration,
     /// Whether the gateway ends calls that began promptly. It gives more time to long ones, and on
@@ -144,7 +144,7 @@ struct UnderWay<C> {
     no_answer: CallError,
 }
 
-impl<S: Service, C: Waiting> Calls<S, C> {
+impl<S: Hosted, C: Waiting> Calls<S, C> {
     /// For a gateway that [leaves timeouts to its caller](Server::embed).
     pub fn new(timeout: Duration, stopwatch: Stopwatch) -> Self {
         Self {

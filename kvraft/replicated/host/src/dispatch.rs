@@ -3,7 +3,8 @@
 use crate::links::Links;
 use crate::metrics::Metrics;
 use crate::protocol::{Server, ServerMessage};
-use kvraft_rsm::{Finished, Seq, Service, SessionId};
+use kvraft::rsm::Seq;
+use kvraft_engine::{Finished, Hosted, SessionId};
 use labrpc::{Context, Instant};
 use runtime::Output;
 use std::ops::ControlFlow;
@@ -19,7 +20,7 @@ pub type ServeUrgent<'a> = &'a mut dyn FnMut(Instant) -> ControlFlow<()>;
 
 /// Takes the operations of a server's clients to where they are done. By default, that is the
 /// server's own gateway.
-pub trait Dispatch<S: Service>: Metrics<S> {
+pub trait Dispatch<S: Hosted>: Metrics<S> {
     /// Starts an operation in a session of the gateway.
     fn start(
         &mut self,
@@ -38,7 +39,7 @@ pub trait Dispatch<S: Service>: Metrics<S> {
     }
 
     /// Keeps the operation of a session from being started, wherever it waits. If that succeeds,
-    /// it ends as [superseded](kvraft_rsm::NoAnswer::Superseded).
+    /// it ends as [superseded](kvraft_engine::NoAnswer::Superseded).
     fn withdraw(&mut self, server: &mut Server<S>, session: usize) {
         server.withdraw(session);
     }
@@ -117,6 +118,6 @@ pub trait Dispatch<S: Service>: Metrics<S> {
 #[derive(Clone, Copy, Debug)]
 pub struct Direct;
 
-impl<S: Service> Dispatch<S> for Direct {}
+impl<S: Hosted> Dispatch<S> for Direct {}
 
-impl<S: Service> Metrics<S> for Direct {}
+impl<S: Hosted> Metrics<S> for Direct {}

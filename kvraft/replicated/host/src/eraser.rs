@@ -12,7 +12,7 @@
 
 use crate::dispatch::Cx;
 use crate::protocol::Server;
-use kvraft_rsm::Service;
+use kvraft_engine::Hosted;
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
 use std::mem;
@@ -77,14 +77,14 @@ impl Round {
         }
     }
 
-    fn forget_delivered<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    fn forget_delivered<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let applied = server.server().applied();
         if mem::replace(&mut self.searched_at, applied) != applied {
             server.forget_delivered(cx);
         }
     }
 
-    fn is_due<S: Service>(&self, server: &Server<S>, now: Instant) -> bool {
+    fn is_due<S: Hosted>(&self, server: &Server<S>, now: Instant) -> bool {
         let replica = server.server();
         let is_time = now >= self.seen.1 + QUIET || now >= self.began + MAX_WAIT;
         let is_saved = replica.last_change() <= replica.last_saved();
@@ -99,7 +99,7 @@ impl Round {
 
 impl Eraser {
     /// Saves the state for a client, and erases all that has been deleted so far.
-    pub fn request<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    pub fn request<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         server.save(cx);
         server.forget_delivered(cx);
         let last_change = server.server().last_change();
@@ -110,7 +110,7 @@ impl Eraser {
 
     /// Call this after each step.
     #[inline]
-    pub fn advance<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    pub fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let replica = server.server();
         match &self.round {
             Some(round) if round.next_look <= cx.now => self.look(server, cx),
@@ -122,7 +122,7 @@ impl Eraser {
     }
 
     #[cold]
-    fn look<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    fn look<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let Some(round) = &mut self.round else { return };
         round.next_look = cx.now + INTERVAL;
         let last_change = server.server().last_change();
@@ -160,7 +160,7 @@ impl Eraser {
         }
     }
 
-    fn end_round<S: Service>(&mut self, up_to: Index, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    fn end_round<S: Hosted>(&mut self, up_to: Index, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         *self = Self { done_up_to: up_to, round: None };
         // No further step may come, although the state has changed meanwhile.
         self.advance(server, cx);
@@ -172,7 +172,7 @@ impl Eraser {
 }
 
 /// Returns whether this server leads, and another one may lack an entry.
-fn has_follower_before<S: Service>(server: &Server<S>, me: NodeId, index: Index) -> bool {
+fn has_follower_before<S: Hosted>(server: &Server<S>, me: NodeId, index: Index) -> bool {
     let Some(raft) = server.server().raft().view() else { return false };
     let lacks_entry = |other| raft.match_index(other).is_some_and(|matched| matched < index);
     server.server().other_servers(me).into_iter().any(lacks_entry)

@@ -18,7 +18,8 @@ use crate::protocol::{CallError, Protocol, Server};
 use crate::transfer::LeadershipTransfer;
 use crate::warnings::Warnings;
 use departures::{Departures, Watch};
-use kvraft_rsm::{Outcome, Seq, Service, SessionId};
+use kvraft::rsm::{Outcome, Seq};
+use kvraft_engine::{Hosted, SessionId};
 use labrpc::Instant;
 use runtime::Status;
 
@@ -147,7 +148,7 @@ impl<C, D> GatewayFrontend<C, D> {
     }
 
     /// Gives each result to the client that waits for it.
-    fn take_results<S: Service>(
+    fn take_results<S: Hosted>(
         &mut self,
         server: &mut Server<S>,
         now: Instant,
@@ -189,7 +190,7 @@ impl<C, D> GatewayFrontend<C, D> {
     }
 
     /// Returns a session for an operation that no client has sent.
-    fn open_for_program<S: Service>(&mut self, server: &mut Server<S>) -> usize {
+    fn open_for_program<S: Hosted>(&mut self, server: &mut Server<S>) -> usize {
         let session = server.open();
         use_session(&mut self.by_session, session, None);
         self.in_progress += 1;
@@ -197,14 +198,14 @@ impl<C, D> GatewayFrontend<C, D> {
     }
 
     /// Lets the gateway record its calls if the server is recorded, and takes those so far.
-    fn take_calls_of<S: Service>(&mut self, server: &mut Server<S>) {
+    fn take_calls_of<S: Hosted>(&mut self, server: &mut Server<S>) {
         if let Some(calls) = &mut self.calls {
             server.take_calls(calls);
         }
     }
 
     /// Starts the next operation of a client.
-    fn start<S: Service>(
+    fn start<S: Hosted>(
         &mut self,
         client: usize,
         server: &mut Server<S>,
@@ -269,7 +270,7 @@ impl<C, D> GatewayFrontend<C, D> {
     }
 }
 
-impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend<C, D> {
+impl<S: Hosted, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend<C, D> {
     fn can_start(&self, server: &Server<S>, op: &S::Op, has_session: bool) -> bool {
         can_send(server, &self.dispatch, op, has_session)
     }
@@ -370,7 +371,7 @@ fn use_session(by_session: &mut Vec<Option<usize>>, session: usize, client: Opti
 /// Returns whether the gateway can send an operation to the leader. While the server fetches its
 /// first state, the gateway can't number writes, so the client must have a session of its own. It
 /// may also know no leader for long, because the server needs an answer from all others first.
-fn can_send<S: Service>(
+fn can_send<S: Hosted>(
     server: &Server<S>,
     dispatch: &impl Dispatch<S>,
     op: &S::Op,

@@ -10,8 +10,7 @@
 
 use super::dispatch::Cx;
 use super::protocol::Server;
-use kvraft_rsm::Service;
-use kvraft_rsm::internal::ChangeRequest;
+use kvraft_engine::{ChangeRequest, Hosted};
 use labrpc::Instant;
 use log::{info, warn};
 use std::time::Duration;
@@ -100,7 +99,7 @@ impl DiskWatch {
     }
 
     /// `has_others` says whether any other server is connected.
-    pub fn advance<S: Service>(
+    pub fn advance<S: Hosted>(
         &mut self,
         server: &mut Server<S>,
         cx: &mut Cx<'_, S>,

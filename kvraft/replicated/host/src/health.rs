@@ -5,10 +5,10 @@
 
 use crate::metrics::Metrics;
 pub use crate::protocol::{Health, SERVES};
-use kvraft_resp::ErrorReply;
+use crate::resp::ErrorReply;
 
 use crate::protocol::Server;
-use kvraft_rsm::Service;
+use kvraft_engine::Hosted;
 use labrpc::{Instant, NodeId};
 use oneshot::RecvTimeoutError;
 use runtime::Stopper;
@@ -84,7 +84,7 @@ impl Questions {
 
     /// Answers the questions whose answer is known. Returns a read if the others need one.
     /// `is_full` says whether the server is full of clients.
-    pub fn next_read<S: Service>(
+    pub fn next_read<S: Hosted>(
         &mut self,
         server: &Server<S>,
         now: Instant,
@@ -129,7 +129,7 @@ impl Questions {
     }
 
     /// Takes the result of an operation if it is the read. Returns whether it is.
-    pub fn on_result<S: Service>(
+    pub fn on_result<S: Hosted>(
         &mut self,
         session: usize,
         is_answer: bool,
@@ -158,13 +158,13 @@ impl Questions {
 
 /// Returns the leader, unless the server has stopped hearing from it. Without a majority, no new
 /// term begins, so the gateway keeps the last leader for ever.
-pub fn live_leader<S: Service>(server: &Server<S>) -> Option<NodeId> {
+pub fn live_leader<S: Hosted>(server: &Server<S>) -> Option<NodeId> {
     let leader = server.leader()?;
     (server.server().raft().live_leader() == Some(leader)).then_some(leader)
 }
 
 /// Returns why a server refuses some clients, although it may pass on their reads.
-fn obstacle<S: Service>(server: &Server<S>) -> Option<&'static str> {
+fn obstacle<S: Hosted>(server: &Server<S>) -> Option<&'static str> {
     let server = server.server();
     if server.has_stopped() {
         Some("this server has stopped, because it can't read a snapshot: see its log")
@@ -178,7 +178,7 @@ fn obstacle<S: Service>(server: &Server<S>) -> Option<&'static str> {
 }
 
 /// Returns why a read has had no answer.
-fn no_answer<S: Service>(server: &Server<S>) -> &'static str {
+fn no_answer<S: Hosted>(server: &Server<S>) -> &'static str {
     if server.server().is_loading() {
         "this server loads its state"
     } else if live_leader(server).is_none() {

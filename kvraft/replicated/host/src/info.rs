@@ -9,8 +9,8 @@ use crate::metrics::Kind::{Counter, Gauge, Text};
 use crate::metrics::{Metric, Section, metric, redis};
 use crate::protocol::{HostInfo, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use crate::view::{ClusterView, Member};
-use kvraft_rsm::internal::{CatchUp, ChangeRequest, OfflineState};
-use kvraft_rsm::{ClientId, Seq, Service};
+use kvraft::rsm::{ClientId, Seq};
+use kvraft_engine::{CatchUp, ChangeRequest, Hosted, OfflineState};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister, Rng};
 use raft::Consensus;
@@ -24,7 +24,7 @@ use std::time::Duration;
 const MAX_EXACT: u64 = 1 << 48;
 
 /// The data of a server from which `INFO` and the metrics are made.
-pub(crate) struct NodeView<'a, S: Service> {
+pub(crate) struct NodeView<'a, S: Hosted> {
     server: &'a Server<S>,
     dispatch: &'a dyn Dispatch<S>,
     status: &'a Status,
@@ -59,7 +59,7 @@ pub(crate) enum Effect {
     Link,
 }
 
-impl<'a, S: Service> NodeView<'a, S> {
+impl<'a, S: Hosted> NodeView<'a, S> {
     pub fn new<C: Protocol<S>>(
         server: &'a Server<S>,
         dispatch: &'a dyn Dispatch<S>,
@@ -108,7 +108,7 @@ fn for_people(bytes: u64) -> String {
     format!("{bytes}B")
 }
 
-impl<S: Service> NodeInfo for NodeView<'_, S> {
+impl<S: Hosted> NodeInfo for NodeView<'_, S> {
     fn writes(&self) -> Option<u64> {
         let is_known = self.server.server().has_state() && self.dispatch.is_ready(self.server);
         is_known.then(|| self.dispatch.writes(self.server))
@@ -174,7 +174,7 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
     }
 }
 
-impl<S: Service> HostInfo for NodeView<'_, S> {
+impl<S: Hosted> HostInfo for NodeView<'_, S> {
     fn members(&self, arguments: &[&str]) -> String {
         if arguments.is_empty() {
             return Description::of(self.server, self.figures).to_string();
@@ -215,7 +215,7 @@ impl<S: Service> HostInfo for NodeView<'_, S> {
     }
 }
 
-impl<S: Service> NodeView<'_, S> {
+impl<S: Hosted> NodeView<'_, S> {
     /// The sections of `INFO`. Only those that a client wants are made, because it can ask for
     /// thousands at a time.
     const SECTIONS: [Lines<Self>; 12] = [

@@ -2,7 +2,7 @@
 
 use crate::password::is_equal;
 use crate::protocol::NodeInfo;
-use kvraft_resp::{Arguments, ErrorReply, NOT_AN_INTEGER, SYNTAX_ERROR, Writer};
+use crate::resp::{Arguments, ErrorReply, NOT_AN_INTEGER, SYNTAX_ERROR, Writer};
 use std::collections::BTreeSet;
 
 /// The name of a user, if the client has sent one, and a password.

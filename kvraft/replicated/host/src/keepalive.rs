@@ -1,8 +1,7 @@
 //! The messages with which a busy server tells the others that it is alive.
 
 use crate::protocol::{Server, ServerMessage};
-use kvraft_rsm::internal::Envelope;
-use kvraft_rsm::{Message, Service};
+use kvraft_engine::{Envelope, Hosted, Message};
 use labrpc::NodeId;
 use raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Consensus, Index, Term};
 
@@ -25,7 +24,7 @@ pub struct Keepalives {
 impl Keepalives {
     /// Returns the messages and their receivers, if they have changed. The cluster has begun with
     /// `founders` servers.
-    pub fn update<S: Service>(
+    pub fn update<S: Hosted>(
         &mut self,
         server: &Server<S>,
         founders: usize,

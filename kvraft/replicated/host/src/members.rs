@@ -5,8 +5,7 @@ use crate::figures::Figures;
 use crate::health::live_leader;
 use crate::protocol::Server;
 use crate::view::{ClusterView, Member};
-use kvraft_rsm::Service;
-use kvraft_rsm::internal::{AddedServer, ChangeOutcome, ChangeRequest, is_same_address};
+use kvraft_engine::{AddedServer, ChangeOutcome, ChangeRequest, Hosted, is_same_address};
 use labrpc::NodeId;
 use raft::Members;
 use runtime::internal::Roster;
@@ -34,7 +33,7 @@ pub fn list_members(membership: Option<&Members>, founders: &[String]) -> Vec<Me
 }
 
 impl Member {
-    fn of(member: &raft::Member, founders: &[String]) -> Self {
+    fn of(member: &raft::beyond::Member, founders: &[String]) -> Self {
         // The log has the addresses only of servers that were added.
         let address = match AddedServer::of(member) {
             Some(added) => added.address,
@@ -46,7 +45,7 @@ impl Member {
 
 impl ClusterView {
     /// Returns the view of server `me`, without the id.
-    pub fn new<S: Service>(server: &Server<S>, me: NodeId, founders: &[String]) -> Self {
+    pub fn new<S: Hosted>(server: &Server<S>, me: NodeId, founders: &[String]) -> Self {
         let members = list_members(server.server().members(), founders);
         let leader = live_leader(server).map(number);
         let leader = members.iter().find(|it| Some(it.id) == leader).cloned();
@@ -80,7 +79,7 @@ pub(crate) struct Description {
 }
 
 impl Description {
-    pub fn of<S: Service>(server: &Server<S>, figures: &Figures) -> Self {
+    pub fn of<S: Hosted>(server: &Server<S>, figures: &Figures) -> Self {
         let (latest, committed) = (server.server().members(), server.server().committed_members());
         let mut replaces = BTreeMap::new();
         for member in latest.iter().flat_map(|it| &it.servers) {
@@ -207,7 +206,7 @@ fn parse_number(text: &str) -> Result<NodeId, &'static str> {
 }
 
 /// Returns the answer to `MEMBERS` with a request.
-pub fn describe_outcome<S: Service>(outcome: Option<&ChangeOutcome>, server: &Server<S>) -> String {
+pub fn describe_outcome<S: Hosted>(outcome: Option<&ChangeOutcome>, server: &Server<S>) -> String {
     match outcome {
         Some(ChangeOutcome::Done(id)) => format!("done {}", number(*id)),
         Some(ChangeOutcome::Refused(reason)) => format!("refused {}", reason.encode()),

@@ -1,11 +1,11 @@
 //! What a product adds to `INFO`, `/metrics` and `/health`.
 
 use crate::protocol::{Health, SERVES, Server};
-use kvraft_rsm::Service;
+use kvraft_engine::Hosted;
 use std::borrow::Cow;
 
 /// Reports on a product, in addition to what the host knows of any service.
-pub trait Metrics<S: Service> {
+pub trait Metrics<S: Hosted> {
     /// Returns whether clients can be served, if the server's own cluster answers.
     fn health(&self, _server: &Server<S>) -> Health {
         Ok(SERVES)

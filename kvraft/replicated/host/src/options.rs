@@ -3,8 +3,8 @@
 use crate::addresses::{Addresses, Explain, client_name, only_here, server_address, start_lookup};
 use crate::error::HostError;
 use crate::password::PasswordCheck;
-use kvraft_rsm::internal::is_same_address;
-use kvraft_rsm::{Config, Reads};
+use kvraft::rsm::Reads;
+use kvraft_engine::{Config, is_same_address};
 use runtime::internal::{Access, Identity, Login, Passwords};
 use runtime::{Certificates, JournalOptions};
 use std::net::{Ipv4Addr, SocketAddr};

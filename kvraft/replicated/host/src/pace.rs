@@ -17,8 +17,7 @@ mod samples;
 
 use crate::dispatch::Cx;
 use crate::protocol::Server;
-use kvraft_rsm::internal::Envelope;
-use kvraft_rsm::{Message, PartMessage, Service};
+use kvraft_engine::{Envelope, Hosted, Message, PartMessage};
 use labrpc::{Instant, NodeId, Process};
 use raft::{Consensus, Index};
 use samples::{Sample, Samples};
@@ -127,7 +126,7 @@ impl Pace {
 
     /// Applies entries if the turn has time left. Returns the load of the leader, as far as it is
     /// known.
-    pub fn advance<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) -> Load {
+    pub fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) -> Load {
         server.pace();
         // The timer comes first: after a long entry, the runtime would put off a heartbeat.
         let is_timer_due = || server.next_wakeup().is_some_and(|at| at <= cx.now);
@@ -155,7 +154,7 @@ impl Pace {
     }
 
     /// Notes whether there is a backlog. Call this at the end of a step.
-    pub fn end_step<S: Service>(&mut self, server: &Server<S>) {
+    pub fn end_step<S: Hosted>(&mut self, server: &Server<S>) {
         self.has_backlog = server.server().backlog() > 0;
     }
 
@@ -169,7 +168,7 @@ impl Pace {
         self.has_backlog
     }
 
-    fn apply<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    fn apply<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let (left, elapsed) = (SLICE.saturating_sub(self.spent), self.stopwatch.start());
         let mut new = Sample::default();
         server.apply_while(cx, &mut || {
@@ -184,7 +183,7 @@ impl Pace {
     }
 
     /// Returns the load of this leader, and reports it while there are entries to apply.
-    fn lead<S: Service>(&mut self, server: &Server<S>, cx: &mut Cx<'_, S>) -> Load {
+    fn lead<S: Hosted>(&mut self, server: &Server<S>, cx: &mut Cx<'_, S>) -> Load {
         let replica = server.server();
         let (applied, last) = (replica.applied(), replica.raft().status().last.index);
         let backlog = time_of(last.get().saturating_sub(applied.get()), self.own.cost);
@@ -200,7 +199,7 @@ impl Pace {
         load
     }
 
-    fn maybe_save<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    fn maybe_save<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let replica = server.server();
         let saved = replica.saved_state().map_or(0, |(_, up_to)| up_to.get());
         let replay = time_of(replica.applied().get().saturating_sub(saved), self.own.least_cost);
@@ -216,7 +215,7 @@ impl Pace {
 
     /// Asks the leader for a snapshot that covers half of the backlog or more. Another follower
     /// won't do: if it has diverged, its state would spread.
-    fn maybe_ask_for_snapshot<S: Service>(&mut self, server: &Server<S>, cx: &mut Cx<'_, S>) {
+    fn maybe_ask_for_snapshot<S: Hosted>(&mut self, server: &Server<S>, cx: &mut Cx<'_, S>) {
         let replica = server.server();
         let limit = MAX_BACKLOG + BACKLOG_PER_SAVE * self.time_to_save(server);
         if time_of(replica.backlog(), self.own.least_cost) > limit
@@ -231,7 +230,7 @@ impl Pace {
     }
 
     /// Returns about how long it takes to save the state.
-    fn time_to_save<S: Service>(&self, server: &Server<S>) -> Duration {
+    fn time_to_save<S: Hosted>(&self, server: &Server<S>) -> Duration {
         let bytes = server.server().saved_state().map_or(0, |(manifest, _)| manifest.bytes);
         self.save_step.max(Duration::from_nanos(bytes.saturating_mul(SAVE_PER_BYTE_NS)))
     }

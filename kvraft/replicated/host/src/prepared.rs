@@ -13,9 +13,8 @@ use crate::options::Options;
 use crate::password;
 use crate::program::{Program, WithProgram};
 use crate::protocol::Protocol;
-use kvraft_rsm::Service;
-use kvraft_rsm::internal::check_state;
-use kvraft_rsm::recorded::Setup;
+use kvraft_engine::recorded::Setup;
+use kvraft_engine::{Hosted, check_state};
 use runtime::internal::{KeepaliveOptions, has_no_data, log_target, send_keepalives};
 use runtime::{Node, RecordingOptions};
 use std::sync::Arc;
@@ -51,7 +50,7 @@ pub struct Prepared {
 
 impl Prepared {
     /// Opens the sockets and the folder of a server whose clients speak `C`.
-    pub fn new<S: Service, C: Protocol<S>>(
+    pub fn new<S: Hosted, C: Protocol<S>>(
         options: Options,
         wording: Wording,
     ) -> Result<Self, HostError> {
@@ -64,7 +63,7 @@ impl Prepared {
     }
 
     /// Does what [`new`](Self::new) does. Recordings get these settings of the service.
-    pub fn with_service_flags<S: Service, C: Protocol<S>>(
+    pub fn with_service_flags<S: Hosted, C: Protocol<S>>(
         mut options: Options,
         wording: Wording,
         flags: u64,
@@ -140,7 +139,7 @@ impl Prepared {
 
     /// Runs the server on this thread, until it is stopped. `clients` creates the state for a
     /// client that has just connected, and takes its operations to where they are done.
-    pub fn run<S: Service, C: Protocol<S>>(
+    pub fn run<S: Hosted, C: Protocol<S>>(
         self,
         service: S,
         clients: (impl FnMut() -> C + 'static, impl Dispatch<S>),
@@ -151,7 +150,7 @@ impl Prepared {
 
     /// Does what [`run`](Self::run) does. In a program, a server ends if it can't take part in its
     /// cluster.
-    pub fn run_in<S: Service, C: Protocol<S>>(
+    pub fn run_in<S: Hosted, C: Protocol<S>>(
         self,
         program: Option<&mut dyn Program<S>>,
         service: S,
@@ -210,13 +209,13 @@ fn check_interface(
 }
 
 /// Checks that a service can load its initial state.
-pub(crate) fn check_service<S: Service>(service: &S) -> Result<(), HostError> {
+pub(crate) fn check_service<S: Hosted>(service: &S) -> Result<(), HostError> {
     check_state(service).map_err(HostError::InvalidService)
 }
 
 /// Runs a node. This function depends only on the service, so that a second protocol doesn't
 /// compile the runtime again.
-fn run_node<S: Service>(
+fn run_node<S: Hosted>(
     node: Node,
     setup: &Setup,
     has_machine: bool,

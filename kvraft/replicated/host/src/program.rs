@@ -4,7 +4,7 @@ use crate::calls::Callable;
 use crate::dispatch::Cx;
 use crate::error::HostError;
 use crate::protocol::Server;
-use kvraft_rsm::Service;
+use kvraft_engine::Hosted;
 use labrpc::Instant;
 use runtime::internal::Extension;
 use runtime::{Frontend, Output, Phase, Status};
@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 
 /// The requests of a program, on the thread of its server. The methods are those of a [`Frontend`].
 /// When it is dropped, it ends the requests that are left.
-pub trait Program<S: Service> {
+pub trait Program<S: Hosted> {
     /// Must advance the clients, too.
     fn advance(
         &mut self,
@@ -45,14 +45,14 @@ pub trait Program<S: Service> {
 ///
 /// Both are behind `dyn`, so that the runtime is compiled once for a service, whatever protocols it
 /// has.
-pub(crate) struct WithProgram<'a, S: Service> {
+pub(crate) struct WithProgram<'a, S: Hosted> {
     pub clients: &'a mut dyn Callable<S>,
     pub program: Option<&'a mut dyn Program<S>>,
     /// Takes the reason why the server of a program has stopped by itself.
     pub on_failure: &'a mut dyn FnMut(HostError),
 }
 
-impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
+impl<S: Hosted> Frontend<Server<S>> for WithProgram<'_, S> {
     fn advance(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>, status: &Status) {
         let Some(program) = &mut self.program else {
             return self.clients.advance(server, cx, status);

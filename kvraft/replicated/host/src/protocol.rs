@@ -1,7 +1,8 @@
 //! What a client's protocol and its server need from each other.
 
 use crate::view::ClusterView;
-use kvraft_rsm::{ClientId, Gateway, NoAnswer, Seq, Service, SessionId};
+use kvraft::rsm::{ClientId, Seq};
+use kvraft_engine::{Gateway, Hosted, NoAnswer, SessionId};
 use labgob::Bytes;
 use labrpc::{Instant, Process, Rng};
 use raft::Raft;
@@ -30,7 +31,7 @@ pub const SERVES: &str = "this server can serve clients";
 ///
 /// Only one operation of a client is under way at a time. Its later requests wait. `Connection`
 /// speaks the Redis protocol, and `TextProtocol` one request per line.
-pub trait Protocol<S: Service> {
+pub trait Protocol<S: Hosted> {
     /// Whether clients must log in if the server has a password. If this is false, or if there is
     /// no password, clients can connect only from the same machine.
     const CHECKS_PASSWORD: bool = false;
@@ -184,11 +185,11 @@ pub trait NodeInfo {
     fn info(&self, section: Option<&str>) -> String;
 
     /// Returns how many writes this server's replica has applied; see
-    /// [`Once::writes`](kvraft_rsm::Once::writes). Returns `None` while it has [no
-    /// state](kvraft_rsm::Server::has_state).
+    /// [`Once::writes`](kvraft_engine::Once::writes). Returns `None` while it has [no
+    /// state](kvraft_engine::Server::has_state).
     fn writes(&self) -> Option<u64>;
 
-    /// Returns the [level](kvraft_rsm::Service::level) that the servers have begun to use.
+    /// Returns the [level](kvraft_engine::Hosted::level) that the servers have begun to use.
     #[doc(alias = "feature version")]
     fn level(&self) -> u16 {
         0

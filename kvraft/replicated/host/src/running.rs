@@ -8,7 +8,8 @@ use crate::prepared::{Prepared, check_service};
 use crate::program::Program;
 use crate::protocol::{CallError, Protocol, Server};
 use crate::thread::ServerThread;
-use kvraft_rsm::{NoAnswer, Outcome, Service};
+use kvraft::rsm::Outcome;
+use kvraft_engine::{Hosted, NoAnswer};
 use labrpc::Instant;
 use runtime::Status;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -18,13 +19,13 @@ use std::time::Duration;
 
 /// A server on a thread of its own, which stops when this value is dropped.
 /// `kvraft_server::Running` documents its functions.
-pub struct Running<S: Service> {
+pub struct Running<S: Hosted> {
     inbox: Arc<Inbox<Submission<S>>>,
     thread: ServerThread,
 }
 
 /// An operation on its way to the server's thread.
-struct Submission<S: Service> {
+struct Submission<S: Hosted> {
     op: S::Op,
     caller: Caller<S::Reply>,
     permit: Permit,
@@ -104,7 +105,7 @@ impl<T: Send + 'static> IntoFuture for Answer<T> {
 
 impl<S> Running<S>
 where
-    S: Service + Send + 'static,
+    S: Hosted + Send + 'static,
     S::Op: Send,
     S::Reply: Send,
 {
@@ -130,7 +131,7 @@ where
     }
 }
 
-impl<S: Service> Running<S> {
+impl<S: Hosted> Running<S> {
     /// Begins an operation.
     pub fn begin(&self, op: S::Op) -> Answer<S::Reply> {
         let (sender, receiver) = oneshot::channel();
@@ -173,12 +174,12 @@ impl<S: Service> Running<S> {
 }
 
 /// The server's side of a [`Running`].
-struct ServiceProgram<S: Service> {
+struct ServiceProgram<S: Hosted> {
     inbox: Arc<Inbox<Submission<S>>>,
     calls: Calls<S, (Caller<S::Reply>, Permit)>,
 }
 
-impl<S: Service> Program<S> for ServiceProgram<S> {
+impl<S: Hosted> Program<S> for ServiceProgram<S> {
     fn advance(
         &mut self,
         clients: &mut dyn Callable<S>,
@@ -228,7 +229,7 @@ impl<S: Service> Program<S> for ServiceProgram<S> {
     }
 }
 
-impl<S: Service> Drop for ServiceProgram<S> {
+impl<S: Hosted> Drop for ServiceProgram<S> {
     fn drop(&mut self) {
         // In its first turn, a single server can have results that aren't durable.
         self.calls.finished.clear();

@@ -1,7 +1,7 @@
 //! The thread on which a server runs in a program.
 
 use super::error::HostError;
-use kvraft_rsm::internal::panic_text;
+use kvraft_engine::panic_text;
 use runtime::Stopper;
 use runtime::internal::log_target;
 use std::cell::Cell;

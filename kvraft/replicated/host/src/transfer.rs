@@ -3,8 +3,7 @@
 
 use super::dispatch::Cx;
 use super::protocol::Server;
-use kvraft_rsm::Service;
-use kvraft_rsm::internal::ChangeRequest;
+use kvraft_engine::{ChangeRequest, Hosted};
 use labrpc::Instant;
 use std::time::Duration;
 
@@ -34,7 +33,7 @@ impl LeadershipTransfer {
 
     /// Asks for the transfer again if that is due. `has_others` says whether any other server is
     /// connected.
-    pub fn advance<S: Service>(
+    pub fn advance<S: Hosted>(
         &mut self,
         server: &mut Server<S>,
         cx: &mut Cx<'_, S>,

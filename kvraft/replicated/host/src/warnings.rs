@@ -3,8 +3,7 @@
 use crate::dispatch::Cx;
 use crate::error::Warning;
 use crate::protocol::{Protocol, Server};
-use kvraft_rsm::Service;
-use kvraft_rsm::internal::CatchUp;
+use kvraft_engine::{CatchUp, Hosted};
 use labrpc::{Instant, NodeId};
 use runtime::internal::log_target;
 use std::time::Duration;
@@ -23,19 +22,19 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Warnings {
     /// Adds the advice of the program to a warning.
     pub explain: Option<fn(&Warning) -> String>,
-    /// Whether the log says that the server [has stopped](kvraft_rsm::Server::has_stopped).
+    /// Whether the log says that the server [has stopped](kvraft_engine::Server::has_stopped).
     has_logged_stop: bool,
     /// Whether the server could not vote at the last step, because it had [lost its
     /// disk](raft::prepare_to_rejoin).
     was_rejoining: bool,
-    /// Whether the server [had lost its state](kvraft_rsm::Server::has_lost_state) at the last
+    /// Whether the server [had lost its state](kvraft_engine::Server::has_lost_state) at the last
     /// step.
     had_lost_state: bool,
-    /// The server that [needed an update](kvraft_rsm::Server::outdated) at the last step.
+    /// The server that [needed an update](kvraft_engine::Server::outdated) at the last step.
     outdated: Option<NodeId>,
     /// The progress that the log has shown last.
     catch_up: Option<CatchUp>,
-    /// The last catch-up that this server has [given up](kvraft_rsm::Server::given_up).
+    /// The last catch-up that this server has [given up](kvraft_engine::Server::given_up).
     given_up: Option<(NodeId, u64)>,
     /// Until then, refused writes are not logged again: see [`WARNING_PAUSE`].
     next_warning: Option<Instant>,
@@ -43,7 +42,7 @@ pub struct Warnings {
 
 impl Warnings {
     /// Logs when a server can't take its full part in the cluster.
-    pub fn log_changes<S: Service>(&mut self, server: &Server<S>) {
+    pub fn log_changes<S: Hosted>(&mut self, server: &Server<S>) {
         if let Some(reason) = server.server().stop_reason()
             && !std::mem::replace(&mut self.has_logged_stop, true)
         {
@@ -102,7 +101,7 @@ impl Warnings {
     }
 
     /// Logs the progress of this server while it catches up with its leader.
-    fn log_catch_up<S: Service>(&mut self, server: &Server<S>) {
+    fn log_catch_up<S: Hosted>(&mut self, server: &Server<S>) {
         let Some(progress) = server.server().catch_up() else {
             if self.catch_up.take().is_some() {
                 let applied = server.server().applied();
@@ -128,7 +127,7 @@ impl Warnings {
 
     /// Logs a warning when this server leads and begins to refuse writes. The runtime warns of a
     /// full disk.
-    pub fn log_refusals<S: Service, C: Protocol<S>>(&mut self, server: &Server<S>, cx: &Cx<'_, S>) {
+    pub fn log_refusals<S: Hosted, C: Protocol<S>>(&mut self, server: &Server<S>, cx: &Cx<'_, S>) {
         let server = server.server();
         if server.leading_term().is_none() {
             return;

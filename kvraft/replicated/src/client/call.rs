@@ -24,8 +24,9 @@ use super::protocol::{Attempt, Effect, Needs, Request, Verdict};
 use super::report::Peer;
 use super::route::{Pin, Run, Target, parse_slot};
 use super::topology::Topology;
-use kvraft_resp::ErrorReply;
-use kvraft_rsm::{ClientId, SessionId};
+use kvraft::rsm::ClientId;
+use kvraft_engine::SessionId;
+use kvraft_host::resp::ErrorReply;
 use labrpc::{Instant, Rng};
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ use super::server::Server;
 use super::servers::Servers;
 use super::topology::Topology;
 use kvraft_host::Sockets;
-use kvraft_resp::Value;
+use kvraft_host::resp::Value;
 use labrpc::Instant;
 use std::collections::BTreeMap;
 use std::time::Duration;

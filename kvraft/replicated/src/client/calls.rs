@@ -6,12 +6,12 @@
 use super::call::{Call, Next, Sessions};
 use super::connection::{Connection, Sent};
 use super::error::{Error, ErrorKind};
-use super::protocol::Service;
+use super::protocol::Hosted;
 use super::queue::{Queue, Rank};
 use super::route::{GroupId, Target};
 use super::topology::Topology;
 use kvraft_host::inbox::MAX_BYTES;
-use kvraft_resp::Value;
+use kvraft_host::resp::Value;
 use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -252,8 +252,7 @@ impl Calls {
         while to.has_room()
             && let Some(tag) = self.queues.get_mut(&target).and_then(|it| it.ready.pop_first())
         {
-            let may_be_overloaded =
-                to.service == Service::Machine && self.running.len() > FEW_CALLS;
+            let may_be_overloaded = to.service == Hosted::Machine && self.running.len() > FEW_CALLS;
             let running = self.running.get_mut(&tag).expect("a queued call is running");
             let is_too_late =
                 may_be_overloaded && running.is_too_late(self.queues[&target].latency, now);

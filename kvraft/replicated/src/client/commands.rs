@@ -2,7 +2,7 @@
 
 use super::error::{Error, ErrorKind};
 use super::protocol::{Effect, Needs, Request};
-use kvraft_sharding::slots::slot_of;
+use kvraft_engine::slots::slot_of;
 
 /// The commands that need no session, sorted.
 #[rustfmt::skip]

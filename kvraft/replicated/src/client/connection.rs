@@ -3,11 +3,11 @@
 
 use super::call::{Call, silence_limit};
 use super::error::{Error, ErrorKind};
-use super::protocol::{Attempt, Service, Settings, Verdict};
+use super::protocol::{Attempt, Hosted, Settings, Verdict};
 use super::report::{MAX_INFO, Peer, ServerReport};
 use super::route::Run;
 use kvraft_host::Sockets;
-use kvraft_resp::{Decoder, ErrorReply, Invalid, Value, Writer, WriterExt};
+use kvraft_host::resp::{Decoder, ErrorReply, Invalid, Value, Writer, WriterExt};
 use labrpc::Instant;
 use runtime::internal::TlsMismatch;
 use std::collections::VecDeque;
@@ -38,7 +38,7 @@ pub struct Connection {
     silence_limit: Duration,
     /// The version of the routes that it has fetched, or `None` if it fetches none.
     routes_version: Option<u64>,
-    pub service: Service,
+    pub service: Hosted,
     stage: Stage,
     asked_at: Instant,
     decoder: Decoder,
@@ -85,7 +85,7 @@ impl Connection {
     ) -> Self {
         let mut greeting = Writer::default();
         let replies = settings.write_login(&mut greeting);
-        if settings.service != Service::Machine {
+        if settings.service != Hosted::Machine {
             greeting.bulks(&["CLIENT", "CAPA", "script-errors"]);
         }
         write_question(&mut greeting);
@@ -195,7 +195,7 @@ impl Connection {
                 (Stage::Login { replies: replies @ 2.. }, _) => {
                     Stage::Login { replies: replies - 1 }
                 }
-                (Stage::Login { .. }, _) if self.service != Service::Machine => Stage::Capabilities,
+                (Stage::Login { .. }, _) if self.service != Hosted::Machine => Stage::Capabilities,
                 // Earlier versions refuse `CLIENT CAPA`.
                 (Stage::Login { .. } | Stage::Capabilities, _) => Stage::Info,
                 (Stage::Info, info) => Stage::Session { info },
@@ -242,7 +242,7 @@ impl Connection {
 
     fn match_reply(&mut self, mut value: Value) -> Result<Event, Error> {
         let mut place = None;
-        if self.service != Service::Machine {
+        if self.service != Hosted::Machine {
             place = Some(0);
         } else if let Value::Array(pair) = &mut value
             && let [Value::Integer(id), _] = pair[..]
@@ -274,7 +274,7 @@ fn foreign() -> Error {
     Error::new(ErrorKind::WrongServer, message)
 }
 
-fn explain_login(error: &str, service: Service) -> Error {
+fn explain_login(error: &str, service: Hosted) -> Error {
     let known = ErrorReply::parse(error);
     if known == Some(ErrorReply::NoKeys) {
         let message = "it isn't a store, and takes calls only from a `Client`, if its program \
@@ -286,8 +286,8 @@ fn explain_login(error: &str, service: Service) -> Error {
         Error::new(ErrorKind::Denied, "it needs a login: give the client a `password`")
     } else if known == Some(ErrorReply::WrongPassword) {
         let needed = match service {
-            Service::Machine => "a `Client` needs the `client_password` of a `Replica`",
-            Service::Store { .. } => "a `Clerk` needs the password of a store, or of its `user`",
+            Hosted::Machine => "a `Client` needs the `client_password` of a `Replica`",
+            Hosted::Store { .. } => "a `Clerk` needs the password of a store, or of its `user`",
         };
         Error::new(ErrorKind::Denied, format!("it answers WRONGPASS: {needed}"))
     } else if Verdict::of(error) == Verdict::Refused {

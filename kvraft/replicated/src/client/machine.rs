@@ -3,11 +3,11 @@
 use super::builder::Builder;
 use super::error::{Error, ErrorKind};
 use super::handle::Handle;
-use super::protocol::{Effect, Request, Service, USER};
+use super::protocol::{Effect, Hosted, Request, USER};
 use crate::replica::ops::encode;
 use crate::state::cbor::{self, OP_DEPTH, STATE_DEPTH};
 use crate::{Machine, Pending, Queryable};
-use kvraft_resp::Value;
+use kvraft_host::resp::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -42,7 +42,7 @@ impl<M: Machine> Client<M> {
     /// Begins the options of a client.
     pub fn builder(servers: impl IntoIterator<Item: ToString>) -> Builder<Self> {
         let wrap = |handle| Self { handle, machine: PhantomData };
-        let mut builder = Builder::new(Service::Machine, servers, wrap);
+        let mut builder = Builder::new(Hosted::Machine, servers, wrap);
         builder.settings.user = Some(USER.into());
         builder
     }

@@ -1,9 +1,9 @@
 //! What a server says about itself and its cluster.
 
 use super::route::GroupId;
+use kvraft_engine::{MIN_SESSIONS, SessionId};
 use kvraft_host::host_and_port;
-use kvraft_resp::Value;
-use kvraft_rsm::{MIN_SESSIONS, SessionId};
+use kvraft_host::resp::Value;
 use labrpc::Instant;
 use raft::Members;
 

@@ -1,6 +1,6 @@
 //! Where slots are, as servers write it.
 
-use kvraft_sharding::slots::{SLOTS, Slot};
+use kvraft_engine::slots::{SLOTS, Slot};
 use std::fmt;
 use std::ops::Range;
 

@@ -3,7 +3,7 @@
 
 use super::commands::request_of;
 use super::protocol::{Effect, Request};
-use kvraft_resp::Value;
+use kvraft_host::resp::Value;
 use std::collections::BTreeMap;
 
 /// Further scripts aren't kept. A server has the same limit.

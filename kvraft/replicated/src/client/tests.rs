@@ -6,7 +6,7 @@ mod resuming;
 mod routing;
 
 use super::{Error, ErrorKind, Value};
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use network::{Server, Test, server};
 use std::time::Duration;
 

@@ -3,9 +3,9 @@
 //! Followers learn the commit index with the next entries, or with the next heartbeat. Reads and
 //! waits run on each server's own state, so on an idle cluster they would lag by a heartbeat.
 
+use kvraft_engine::Hosted;
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
-use kvraft_rsm::Service;
 use labrpc::Instant;
 use raft::{Consensus, Index};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub struct CommitAnnouncer {
 }
 
 impl CommitAnnouncer {
-    pub fn advance<S: Service>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    pub fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let raft = server.server().raft().status();
         let has_entries_in_flight = raft.commit < raft.last.index;
         if !raft.is_leader || has_entries_in_flight {

@@ -7,8 +7,8 @@
 )]
 
 use super::error::Error;
+use kvraft_engine::panic_text;
 use kvraft_host::thread::IS_SERVER;
-use kvraft_rsm::internal::panic_text;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe, catch_unwind};
 use std::pin::Pin;

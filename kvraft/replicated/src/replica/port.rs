@@ -4,9 +4,10 @@ use super::machine::Machine;
 use super::ops;
 use super::remote_calls::RemoteCalls;
 use crate::client::protocol::USER;
+use kvraft::rsm::ClientId;
+use kvraft_engine::{Hosted, NoAnswer, SessionId};
+use kvraft_host::resp::{Arguments, ErrorReply, Parsed, Parser, Writer, is_web_request};
 use kvraft_host::{Hooks, NodeInfo, Protocol, inspector, is_equal};
-use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser, Writer, is_web_request};
-use kvraft_rsm::{ClientId, NoAnswer, Service, SessionId};
 use runtime::internal::Admission;
 use std::mem;
 
@@ -116,7 +117,7 @@ impl<M: Machine> Port<M> {
     }
 }
 
-impl<S: Service, M: Machine> Protocol<S> for Port<M> {
+impl<S: Hosted, M: Machine> Protocol<S> for Port<M> {
     const CHECKS_PASSWORD: bool = true;
     const HOOKS: Hooks<S, Self> = Hooks {
         takes_surplus: true,

@@ -7,8 +7,9 @@ use super::pending::{Pending, Promise, watcher};
 use super::reads::{Read, ReadKind};
 use super::request_id::RequestId;
 use super::service::MachineService;
+use kvraft::rsm::{ClientId, Seq};
+use kvraft_engine::{Once, SessionId};
 use kvraft_host::inbox::Permit;
-use kvraft_rsm::{ClientId, Once, Seq, SessionId};
 
 pub type State<M> = Once<MachineService<M>>;
 

@@ -3,8 +3,7 @@
 use super::machine::Machine;
 use super::ops::{Op, Reply, decode_op};
 use crate::state::digest;
-use kvraft_rsm::SessionId;
-use kvraft_rsm::internal::Identity;
+use kvraft_engine::{Identity, SessionId};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;

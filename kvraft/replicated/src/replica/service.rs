@@ -1,4 +1,4 @@
-//! Makes a [`Service`] of a [`Machine`].
+//! Makes a [`Hosted`] of a [`Machine`].
 
 mod snapshot;
 
@@ -11,8 +11,8 @@ use super::ops::{Op, Reply, decode_op};
 use super::request_id::identify;
 use crate::state::check::reload;
 use crate::state::frozen::Garbage;
-use kvraft_rsm::internal::Hooks;
-use kvraft_rsm::{ClusterClock, Outcome, Service, Sessions, Stamp};
+use kvraft::rsm::{ClusterClock, Outcome, Sessions, Stamp};
+use kvraft_engine::{Hosted, Identity};
 use raft::Index;
 use snapshot::Snapshots;
 use std::fmt;
@@ -197,16 +197,21 @@ impl<M> fmt::Debug for MachineService<M> {
     }
 }
 
-impl<M: Machine> Service for MachineService<M> {
+impl<M: Machine> Hosted for MachineService<M> {
     type Op = Op;
     type Reply = Reply;
 
-    const HOOKS: Hooks<Self> = Hooks {
-        identify: identify::<M>,
-        state_level: |service| Some(&mut service.position.level),
-        save_error: |service| service.snapshots.error(),
-        ..Hooks::NONE
-    };
+    fn identify(op: &Op) -> Option<Identity<Reply>> {
+        identify::<M>(op)
+    }
+
+    fn state_level(&mut self) -> Option<&mut u16> {
+        Some(&mut self.position.level)
+    }
+
+    fn save_error(&self) -> Option<&str> {
+        self.snapshots.error()
+    }
 
     fn apply(&mut self, op: &Op) -> Outcome<Reply> {
         Outcome::Done(match op {
@@ -249,7 +254,7 @@ impl<M: Machine> Service for MachineService<M> {
         matches!(op, Op::Tick(_) | Op::UseFormat2 | Op::Fence { .. })
     }
 
-    fn stamp(op: &mut Op, now: Stamp) {
+    fn stamp(&self, op: &mut Op, now: Stamp) {
         if let Op::Tick(stamp) | Op::Apply { stamp, .. } = op {
             *stamp = now;
         }

@@ -5,9 +5,9 @@
 
 use super::machine::Machine;
 use super::service::MachineService;
+use kvraft_engine::Hosted;
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
-use kvraft_rsm::Service;
 use labrpc::Instant;
 use std::time::Duration;
 
@@ -77,12 +77,7 @@ pub struct SnapshotTimer {
 
 impl SnapshotTimer {
     /// Saves a snapshot if that is due. `changes` grows whenever the machine may have changed.
-    pub fn advance<S: Service>(
-        &mut self,
-        server: &mut Server<S>,
-        cx: &mut Cx<'_, S>,
-        changes: u64,
-    ) {
+    pub fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>, changes: u64) {
         let replica = server.server();
         if changes != self.changes {
             self.changes = changes;

@@ -11,12 +11,11 @@ use crate::replica::request::{Request, State};
 use crate::replica::requests::{Requests, Settings};
 use crate::replica::service::MachineService;
 use crate::{Builder, Error, Pending, RequestId, Status};
+use kvraft_engine::recorded::Setup;
+use kvraft_engine::{ChangeOutcome, ChangeRequest, NoAnswer, OnceOp};
 use kvraft_host::calls::TIMEOUT;
 use kvraft_host::inbox::Permit;
 use kvraft_host::{Figures, GatewayFrontend, Published, Server, Stopwatch};
-use kvraft_rsm::internal::{ChangeOutcome, ChangeRequest};
-use kvraft_rsm::recorded::Setup;
-use kvraft_rsm::{NoAnswer, OnceOp};
 use labrpc::{Context, Instant, NodeId, Persister, Process};
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -33,7 +32,7 @@ const PART_BYTES: usize = 1 << 10;
 pub const LOG_LIMIT: u64 = 2_000;
 
 /// The same for all machines.
-pub type Message = kvraft_rsm::Message<raft::Message, OnceOp<Op>, Result<Reply, NoAnswer>>;
+pub type Message = kvraft_engine::Message<raft::Message, OnceOp<Op>, Result<Reply, NoAnswer>>;
 
 pub type Cx<'a> = Context<'a, Message>;
 

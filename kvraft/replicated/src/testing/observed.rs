@@ -5,7 +5,7 @@ use super::value::short;
 use crate::replica::ops::encode;
 use crate::state::cbor::OP_DEPTH;
 use crate::{At, Machine};
-use kvraft_rsm::internal::panic_text;
+use kvraft_engine::panic_text;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;

@@ -3,7 +3,7 @@
 use super::Totals;
 use super::node::{AnyServer, Cx, Node, SERVERS};
 use super::run::Test;
-use kvraft_rsm::internal::{ChangeOutcome, ChangeRequest};
+use kvraft_engine::{ChangeOutcome, ChangeRequest};
 use labrpc::{NodeId, Rng, SimTime, World};
 use std::cell::Cell;
 use std::collections::VecDeque;

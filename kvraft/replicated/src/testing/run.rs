@@ -14,7 +14,7 @@ use super::version::{AnyClient, AnyVersion};
 use crate::replica::ops::Op;
 use crate::replica::reads::ReadKind;
 use crate::{Error, Pending, RequestId, Status};
-use kvraft_rsm::internal::panic_text;
+use kvraft_engine::panic_text;
 use labrpc::{FaultKind, FaultSchedule, Network, NodeId, Plan, Rng, SimTime, Trace, World};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;

@@ -2,9 +2,9 @@
 
 use crate::history::Failure;
 use crate::planted::Planted;
-use kvraft::store::DATABASES;
-use kvraft::store::internal::large::Sizes;
-use kvraft::store::internal::{DatabaseLimit, Policy};
+use kvraft_store::DATABASES;
+use kvraft_store::internal::large::Sizes;
+use kvraft_store::internal::{DatabaseLimit, Policy};
 use labrpc::{Fault, Network, NodeId, Plan};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::time::Duration;
@@ -125,7 +125,7 @@ pub enum Reach {
     OthersAreSilent,
 }
 
-/// See [`kvraft::store::group::Layout`].
+/// See [`kvraft_store::group::Layout`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Layout {
@@ -432,7 +432,7 @@ impl Case {
             Change::Join(group) | Change::Leave(group) | Change::SwitchOff(group) => {
                 group >= groups
             }
-            Change::Move { slot, to } => to >= groups || slot >= kvraft::slots::SLOTS,
+            Change::Move { slot, to } => to >= groups || slot >= kvraft_engine::slots::SLOTS,
             Change::MoveDatabase { database, to } => to >= groups || database >= DATABASES,
             Change::Balance => false,
         };

@@ -14,7 +14,7 @@ mod types;
 use crate::case::{Case, Change, ClerkOptions, Ending, Kind, Layout, Limits, Pipeline, Streams};
 use crate::words::{KEYS, words};
 use commands::Commands;
-use kvraft::slots::slot_of;
+use kvraft_engine::slots::slot_of;
 use labrpc::{Chance, Fault, FaultKind, FaultSchedule, Network, NodeId, Plan, Rng, SimTime};
 use std::time::Duration;
 

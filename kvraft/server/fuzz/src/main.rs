@@ -198,6 +198,6 @@ fn report(seed: u64, mut failure: Failure, arguments: &Arguments) -> Result<(), 
 mod tests {
     #[test]
     fn the_manual_has_valid_command_lines() {
-        manual::check::<super::Arguments>("redis");
+        support::manual::check::<super::Arguments>("redis");
     }
 }

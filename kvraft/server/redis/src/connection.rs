@@ -20,7 +20,7 @@ use crate::engine::Engine;
 use crate::mailbox::SharedMailbox;
 use crate::users::{Right, User};
 use kvraft_host::Admission;
-use kvraft_resp::{Parser, Writer};
+use kvraft_host::resp::{Parser, Writer};
 use multi::Multi;
 use std::mem;
 use std::rc::Rc;

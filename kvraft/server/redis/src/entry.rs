@@ -16,7 +16,7 @@ use crate::scripts::cache::ScriptCache;
 use crate::shared::Shared;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 use kvraft_store::internal::calls::{Call, Mode};
 use labgob::Bytes;
 

@@ -1,10 +1,10 @@
 //! The texts of errors that several commands share. Most are those of Redis.
 
 use crate::glob::Pattern;
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use std::borrow::Cow;
 
-pub use kvraft_resp::{NOT_AN_INTEGER, SYNTAX_ERROR};
+pub use kvraft_host::resp::{NOT_AN_INTEGER, SYNTAX_ERROR};
 
 pub const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
 pub const NOT_A_FLOAT: &str = "ERR value is not a valid float";

@@ -4,7 +4,7 @@
 //! its number of keys. A leader of version 0.5.0 can't parse that number, and runs nothing.
 
 use crate::draft::reply::Done;
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use kvraft_store::internal::calls::Call;
 
 const MARK: &[u8] = b" no-flush";

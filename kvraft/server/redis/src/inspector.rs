@@ -2,9 +2,9 @@
 
 use crate::connection::Connection;
 use crate::shared::Shared;
+use kvraft_engine::{Hosted, NoAnswer};
+use kvraft_host::resp::{ErrorReply, Parser};
 use kvraft_host::{NodeInfo, Protocol};
-use kvraft_resp::{ErrorReply, Parser};
-use kvraft_rsm::{NoAnswer, Service};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
@@ -42,7 +42,7 @@ pub fn answer_inspector(input: &mut Parser, output: &mut Vec<u8>, node: &dyn Nod
     inspector.0.is_closing
 }
 
-impl<S: Service> Protocol<S> for Inspector {
+impl<S: Hosted> Protocol<S> for Inspector {
     const CHECKS_PASSWORD: bool = true;
 
     fn is_stranger(&self) -> bool {

@@ -102,4 +102,4 @@ pub use limits::Limits;
 pub use shared::{Shared, SharedWithGroups, shared_with_users};
 
 // The parser counts the size of a command as the store does.
-const _: () = assert!(kvraft_resp::OVERHEAD == kvraft_store::OVERHEAD);
+const _: () = assert!(kvraft_host::resp::OVERHEAD == kvraft_store::OVERHEAD);

@@ -4,8 +4,9 @@
 //! [`Mailbox`] instead. The runtime then wakes the connection, which moves the mail to its output.
 
 use crate::users::DatabaseSet;
-use kvraft_resp::{Parsed, Writer};
-use kvraft_rsm::{Seq, SessionId};
+use kvraft::rsm::Seq;
+use kvraft_engine::SessionId;
+use kvraft_host::resp::{Parsed, Writer};
 use labgob::Bytes;
 use labrpc::Instant;
 use std::cell::RefCell;

@@ -3,7 +3,7 @@
 use crate::draft::words::is;
 use crate::entry::{Entry, Route, ScriptKind};
 use crate::scripts::cache::ScriptCache;
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 use std::cell::RefCell;
 
 /// Where a command runs.
@@ -96,7 +96,7 @@ pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvraft_resp::{Parsed, Parser};
+    use kvraft_host::resp::{Parsed, Parser};
 
     #[test]
     fn a_program_without_types_lets_the_leader_decide_what_depends_on_a_type() {

@@ -131,7 +131,8 @@ impl Quota {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvraft_rsm::{Service, Stamp};
+    use kvraft::rsm::Stamp;
+    use kvraft_engine::Hosted;
     use kvraft_store::internal::Policy;
     use kvraft_store::{Command, Expires, Store};
     use raft::Term;
@@ -152,10 +153,10 @@ mod tests {
         };
         let ttl = |seconds| Expires::In(Duration::from_secs(seconds));
         for number in 0..5_000 {
-            Service::apply(&mut store, &set(&number.to_string(), 1, ttl(1)));
+            Hosted::apply(&mut store, &set(&number.to_string(), 1, ttl(1)));
         }
-        Service::apply(&mut store, &set("volatile", volatile_bytes, ttl(100)));
-        Service::apply(&mut store, &set("lasting", 95_000 - volatile_bytes, Expires::Never));
+        Hosted::apply(&mut store, &set("volatile", volatile_bytes, ttl(100)));
+        Hosted::apply(&mut store, &set("lasting", 95_000 - volatile_bytes, Expires::Never));
 
         let mut draft = Draft::for_writes(store.values(), at(2));
         let writes = Writes { first_effect: 0, size_before: draft.size(), has_consumed: false };

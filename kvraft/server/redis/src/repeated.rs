@@ -8,7 +8,7 @@
 //! In the other direction, only the nulls change. RESP3 has all other types of RESP2, and the bytes
 //! don't tell which string was a number.
 
-use kvraft_resp::Writer;
+use kvraft_host::resp::Writer;
 use kvraft_store::Command;
 use labgob::Bytes;
 

@@ -21,14 +21,15 @@ use crate::entry::{Entry, InMulti};
 use crate::hub::waiters::Blocking;
 use crate::mailbox::OnceId;
 use crate::path::Path;
-use kvraft_host::{Admission, Hooks, NodeInfo, Protocol};
-use kvraft_resp::{
+use kvraft::rsm::Seq;
+use kvraft_engine::slots::slot_of;
+use kvraft_engine::{NoAnswer, SessionId};
+use kvraft_host::resp::{
     Arguments, ErrorReply, Parsed, Parser, Writer, awaited_argument, is_web_request,
 };
-use kvraft_rsm::{NoAnswer, Seq, SessionId};
+use kvraft_host::{Admission, Hooks, NodeInfo, Protocol};
 use kvraft_store::handover::Phase;
 use kvraft_store::internal::calls::Mode;
-use kvraft_store::slots::slot_of;
 use kvraft_store::{Command, MAX_COMMAND, Response, Store};
 use labgob::Bytes;
 use labrpc::Rng;

@@ -12,7 +12,7 @@ pub use replies::{Question, other_voters};
 use crate::errors::shown;
 use choice::Reports;
 use kvraft_host::host_and_port;
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;

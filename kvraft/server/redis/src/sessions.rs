@@ -13,8 +13,9 @@
 //! has used the number.
 
 use crate::users::{CurrentUsers, Role, User};
-use kvraft_resp::{Arguments, ErrorReply};
-use kvraft_rsm::{ClientId, MIN_SESSIONS, Seq, SessionId};
+use kvraft::rsm::{ClientId, Seq};
+use kvraft_engine::{MIN_SESSIONS, SessionId};
+use kvraft_host::resp::{Arguments, ErrorReply};
 use labrpc::Fingerprint;
 use sha1_smol::Sha1;
 use std::collections::{BTreeMap, BTreeSet};

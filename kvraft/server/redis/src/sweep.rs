@@ -5,9 +5,9 @@
 //! that all groups answer and know databases, and which databases have keys.
 
 use crate::shared::Shared;
-use kvraft_resp::ErrorReply;
-use kvraft_rsm::Stamp;
-use kvraft_rsm::internal::Envelope;
+use kvraft::rsm::Stamp;
+use kvraft_engine::Envelope;
+use kvraft_host::resp::ErrorReply;
 use kvraft_store::{Command, DATABASES, Response};
 
 /// Returns the question whether a group has databases above 0. The response is 1 or 0. A group of

@@ -6,8 +6,8 @@
 
 use crate::errors::{NOT_AN_INTEGER, SYNTAX_ERROR};
 use crate::shared::Shared;
-use kvraft_resp::parse_integer;
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_host::resp::parse_integer;
 use kvraft_store::Expires;
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ impl Times {
             return Ok(Ttl { left: time, stamp: Stamp::default() });
         }
         let from = time.min(shared.time_of_day());
-        Ok(Ttl { left: time.saturating_sub(from), stamp: Stamp::counting_from(from) })
+        Ok(Ttl { left: time.saturating_sub(from), stamp: kvraft_store::counting_from(from) })
     }
 
     /// Like `parse`, but the number must be greater than 0.

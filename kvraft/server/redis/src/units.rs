@@ -5,7 +5,7 @@
 //! that knows of a limit ends its request with a *marker*, which has the lengths of the units. To a
 //! replica or an older leader, that is a read of no keys.
 
-use kvraft_rsm::internal::Envelope;
+use kvraft_engine::Envelope;
 use kvraft_store::internal::calls::Mode;
 use kvraft_store::{Command, Response};
 

@@ -1,8 +1,8 @@
 //! A change of the plan, and what it needs to be done.
 
-use kvraft_groups::admin::{Error, ErrorKind};
+use kvraft_engine::slots::{SLOTS, Slot};
 use kvraft_store::group::{GroupId, Plan, Standing};
-use kvraft_store::slots::{SLOTS, Slot};
+use kvraft_store::sharding::admin::{Error, ErrorKind};
 use std::ops::Range;
 
 /// A plan that the store has accepted. Its slots move in the background, and a program can

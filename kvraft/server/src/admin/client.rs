@@ -1,12 +1,12 @@
 //! A blocking connection to one server, and what its `INFO` says.
 
 use crate::link::{self, Frames, MAX_FRAME, write_frame};
-use kvraft_groups::admin::NoReply;
-use kvraft_groups::{Ask, Reply, Request};
 use kvraft_host::health::REMOVED;
 use kvraft_host::operator::client::{CLOSED, Client as Connection, ClientError};
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use kvraft_store::DATABASES;
+use kvraft_store::sharding::admin::NoReply;
+use kvraft_store::sharding::{Ask, Reply, Request};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, BufRead, ErrorKind, Write};

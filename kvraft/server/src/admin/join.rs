@@ -4,10 +4,10 @@ use super::client::{HAS_LOST_GROUP, Info, has_groups, is_wiped_group, number};
 use super::links::{Admin, finish, survey};
 use super::losses::Losses;
 use super::operator::Operator;
-use kvraft_groups::Survey;
-use kvraft_groups::admin::{Error, ErrorKind};
 use kvraft_store::group::{GroupId, Layout, Plan};
 use kvraft_store::internal::large;
+use kvraft_store::sharding::Survey;
+use kvraft_store::sharding::admin::{Error, ErrorKind};
 
 const TURNS_ON_DATABASES: &str = "turns on the databases 1 to 63, which this store \
     refuses so far. Clients that ignore that refusal have their keys in database 0, and would no \

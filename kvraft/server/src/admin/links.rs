@@ -2,9 +2,9 @@
 
 use super::client::{Client, Failure, Info, NO_REPLY, number, part};
 use super::operator::{Operator, Progress, Retry};
-use kvraft_groups::admin::{self, Error, ErrorKind, NoReply, Overview, Transport};
-use kvraft_groups::{Reply, Request, Survey};
 use kvraft_store::DATABASES;
+use kvraft_store::sharding::admin::{self, Error, ErrorKind, NoReply, Overview, Transport};
+use kvraft_store::sharding::{Reply, Request, Survey};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};

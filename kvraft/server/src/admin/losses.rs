@@ -2,9 +2,9 @@
 
 use super::client::{Info, number};
 use super::operator::Operator;
-use kvraft_groups::Survey;
-use kvraft_groups::admin::{Error, ErrorKind};
 use kvraft_store::internal::calls;
+use kvraft_store::sharding::Survey;
+use kvraft_store::sharding::admin::{Error, ErrorKind};
 use std::collections::BTreeSet;
 
 /// Commands count if they are younger than this, in seconds. A job may run only once a day.

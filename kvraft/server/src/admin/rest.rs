@@ -1,10 +1,10 @@
 //! Waits until the slots are where the plan wants them.
 
 use super::links::{Admin, overview};
-use kvraft_groups::admin::{Error, ErrorKind, Overview};
+use kvraft_engine::slots::Slot;
 use kvraft_store::group::{GroupId, Plan, Standing};
 use kvraft_store::handover::Phase;
-use kvraft_store::slots::Slot;
+use kvraft_store::sharding::admin::{Error, ErrorKind, Overview};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 

@@ -4,12 +4,12 @@ pub use kvraft_server::admin::links::{Admin, end_progress, finish, overview};
 pub use kvraft_server::admin::rest::{bytes_to_move, misplaced};
 
 use crate::output::{Progress, warn};
-use kvraft_groups::admin::{Error, Overview};
+use kvraft_engine::slots::{Slot, slot_of_database};
 use kvraft_server::access::Access;
 use kvraft_server::admin::operator::{Console, Operator, Retry};
 use kvraft_server::admin::{links, rest};
 use kvraft_store::group::{GroupId, Layout, Plan};
-use kvraft_store::slots::{Slot, slot_of_database};
+use kvraft_store::sharding::admin::{Error, Overview};
 use std::ops::Range;
 use std::time::Duration;
 

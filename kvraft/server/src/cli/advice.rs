@@ -2,9 +2,9 @@
 
 pub use kvraft_server::admin::client::advise as client;
 
+use kvraft_engine::{RefusalReason, WaitReason};
 use kvraft_host::operator::client::ClientError;
 use kvraft_host::operator::{AdminError, BackupError, Delay, Unusable};
-use kvraft_rsm::internal::{RefusalReason, WaitReason};
 
 const MOVE_GROUP: &str = ". To take it to other machines, use 'kvraft join' and 'kvraft leave'";
 

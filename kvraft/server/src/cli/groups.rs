@@ -4,6 +4,7 @@
 use crate::admin::{operator, planned_group, show_servers, target_slots};
 use crate::client::{Addresses, Timeout, parse_addresses};
 use crate::output::{print_line, warn};
+use kvraft_engine::slots::{SLOTS, Slot};
 use kvraft_server::access::Access;
 use kvraft_server::admin::operator::Operator;
 use kvraft_server::admin::readiness::wait_until_heard;
@@ -11,7 +12,6 @@ use kvraft_server::admin::{self, Error, JoinOptions, StoreAdmin};
 use kvraft_server::serve::size;
 use kvraft_store::DATABASES;
 use kvraft_store::group::{Plan, Standing};
-use kvraft_store::slots::{SLOTS, Slot};
 use std::ops::Range;
 use std::time::Duration;
 

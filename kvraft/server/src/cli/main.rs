@@ -221,6 +221,6 @@ mod tests {
 
     #[test]
     fn the_manual_has_valid_command_lines() {
-        manual::check::<Arguments>("kvraft");
+        support::manual::check::<Arguments>("kvraft");
     }
 }

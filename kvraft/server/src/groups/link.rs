@@ -2,11 +2,11 @@
 //!
 //! They connect to its port for clients, log in, and send the command [`COMMAND`]. After its
 //! answer, both sides send only *frames*: a length (4 bytes, little-endian), and then a [request or
-//! a reply](kvraft_groups::Request). Replies can come in any order.
+//! a reply](kvraft_store::sharding::Request). Replies can come in any order.
 
 use kvraft_host::operator::client::ClientError;
+use kvraft_host::resp::ErrorReply;
 use kvraft_redis::Limits;
-use kvraft_resp::ErrorReply;
 use kvraft_store::MAX_COMMAND;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

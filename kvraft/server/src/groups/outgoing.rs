@@ -2,9 +2,9 @@
 
 use super::link::{self, Frames, MAX_LONG_FRAME, write_frame};
 use super::user_requests::UserRequests;
-use kvraft_groups::{Reply, Request};
+use kvraft_host::resp::{Writer, WriterExt};
 use kvraft_host::{Sockets, host_and_port};
-use kvraft_resp::{Writer, WriterExt};
+use kvraft_store::sharding::{Reply, Request};
 use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

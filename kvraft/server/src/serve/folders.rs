@@ -1,8 +1,8 @@
 //! Prepares the data directories of a service's servers, and makes backups from them.
 
+use kvraft_engine::Hosted;
 use kvraft_host::operator::backup::{cannot_restore, fill_to_rejoin, restore_folder};
 use kvraft_host::operator::{BackupError, BackupReport, OnLoss, RestoreError, save_cluster};
-use kvraft_rsm::Service;
 use std::path::Path;
 
 /// Prepares the data directory of a server of a new cluster from a backup. The directory must be
@@ -15,7 +15,7 @@ use std::path::Path;
 /// # Errors
 /// If the backup is damaged or of another service, or if the directory isn't empty or can't be
 /// written.
-pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(), String> {
+pub fn restore<S: Hosted>(file: &Path, folder: &Path, service: S) -> Result<(), String> {
     let explain = |error| match error {
         RestoreError::SeveralGroups => {
             format!("{error}: use 'kvraft restore', with a file instead of a pipe")
@@ -36,7 +36,7 @@ pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(),
 /// If a directory is in use, or of another cluster or service, if the file exists or can't be
 /// written, or if operations may be missing, as without a majority: see [`salvage_folders`].
 #[doc(alias = "data directory")]
-pub fn backup_folders<S: Service>(
+pub fn backup_folders<S: Hosted>(
     file: &Path,
     folders: &[impl AsRef<Path>],
     service: S,
@@ -55,7 +55,7 @@ pub fn backup_folders<S: Service>(
 /// # Errors
 /// As [`backup_folders`], but a loss is an error only if it leaves no state at all.
 #[doc(alias = "data directory")]
-pub fn salvage_folders<S: Service>(
+pub fn salvage_folders<S: Hosted>(
     file: &Path,
     folders: &[impl AsRef<Path>],
     service: S,

@@ -18,10 +18,10 @@
 //! `--init-at`, a server therefore makes its offer only while `kvraft init` allows it.
 
 use super::{Serve, advice, host_and_port, logger, on_stop_request, position, variables, words};
+use kvraft_engine::is_same_address;
 use kvraft_host::operator::{AdminError, MembershipClient, Unusable};
 use kvraft_host::thread::lock;
 use kvraft_host::{HostError, client_name};
-use kvraft_rsm::internal::is_same_address;
 use runtime::internal::{FolderState, Identity, discard_folder};
 use runtime::{Remedy, Stopper};
 use std::io::Read;

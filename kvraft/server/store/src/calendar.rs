@@ -13,9 +13,10 @@
 //!
 //! A store that has never been told the time of day skips nothing at the first entry.
 
+use crate::clock::Clock;
 use crate::command::TimeOfDay;
 use crate::{DATABASES, Store};
-use kvraft_rsm::{ClusterClock, Stamp};
+use kvraft::rsm::Stamp;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -45,7 +46,7 @@ impl Calendar {
 
 /// Detaches the databases' clocks and their calendar from the terms of their cluster. All stand at
 /// the same moment afterwards, whose stamp is the default one.
-pub(super) fn detach(calendar: &mut Option<Calendar>, clocks: &mut [&mut ClusterClock]) {
+pub(super) fn detach(calendar: &mut Option<Calendar>, clocks: &mut [&mut Clock]) {
     if let Some(calendar) = calendar {
         for clock in clocks.iter() {
             calendar.advance(clock.last_stamp());

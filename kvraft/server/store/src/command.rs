@@ -5,7 +5,7 @@ use super::calls::{Call, Effect};
 use super::group::op::GroupOp;
 #[cfg(doc)]
 use super::{Failure, MAX_COMMAND, MAX_PAGE};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use std::time::Duration;
 /// The store of lab 4B has none of the commands after [`All`](Command::All).
 ///
 /// ```
-/// use kvraft::store::Command;
+/// use kvraft_store::Command;
 ///
 /// let (get, count) = (Command::Get { key: "x".into() }, Command::Count);
 /// assert!(get.is_read());
@@ -249,7 +249,7 @@ impl TimeOfDay {
 /// A condition of [`Command::Set`].
 ///
 /// ```
-/// use kvraft::store::{Command, Existing, Response, Values};
+/// use kvraft_store::{Command, Existing, Response, Values};
 ///
 /// let mut values = Values::default();
 /// let set = |only_if| {
@@ -271,7 +271,7 @@ pub enum Existing {
 ///
 /// ```
 /// use kvraft::rsm::Stamp;
-/// use kvraft::store::{Command, Expires, Response, Values};
+/// use kvraft_store::{Command, Expires, Response, Values};
 /// use std::time::Duration;
 ///
 /// let at = |secs| Stamp::new(raft::Term::new(1), Duration::from_secs(secs));
@@ -309,7 +309,7 @@ pub enum Expires {
 /// | `XX LT` | `Later` |
 ///
 /// ```
-/// use kvraft::store::{Command, Expires, OldDeadline, Response, Values};
+/// use kvraft_store::{Command, Expires, OldDeadline, Response, Values};
 ///
 /// let mut values = Values::default();
 /// values.apply(&Command::Put { key: "x".into(), value: "1".into() });

@@ -13,7 +13,7 @@ use super::calls::{Effect, ExecutorLink};
 use super::group::{Incoming, Membership};
 use super::values::{DATABASE_MARK, Head, ResponseBudget};
 use super::{Command, Response, Store, Values};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
 use labgob::internal::NO_NUMBER;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -300,7 +300,7 @@ impl Heads {
         let mut clocks = Vec::new();
         for (number, head) in first.map(|head| (0, head)).into_iter().chain(further) {
             if let Some((_, offset)) = self.extras.get(&number) {
-                head.clock.set_offset(*offset);
+                head.clock.offset = *offset;
             }
             clocks.push(&mut head.clock);
         }

@@ -18,9 +18,9 @@
 
 use crate::group::Refusal;
 use crate::group::op::{IndexProgress, Receipt, Walked};
-use crate::slots::{SLOTS, Slot};
 use crate::{Command, Failure, Response};
-use kvraft_rsm::internal::Envelope;
+use kvraft_engine::Envelope;
+use kvraft_engine::slots::{SLOTS, Slot};
 use labgob::Bytes;
 
 /// Begins the key of a `Scan` that carries an [`Envelope`].

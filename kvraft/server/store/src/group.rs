@@ -23,27 +23,20 @@
 //! `kvraft_groups` sends the operations of this module, and explains why a client's write is done
 //! once.
 
-#[cfg(any(feature = "whole", not(feature = "values")))]
 pub(super) mod copy;
 mod database_parcel;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod databases;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod membership;
 pub(super) mod op;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 pub(crate) mod pin;
 mod plan;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod stage;
 
 pub use super::values::KEYS_AT_ONCE;
 pub use database_parcel::DatabaseParcel;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 pub use membership::{Membership, Whereabouts};
 pub use op::{GroupOp, LEVEL, Parcel, Refusal, Route};
 pub use plan::{Group, GroupId, Layout, Plan, Standing};
-#[cfg(any(feature = "whole", not(feature = "values")))]
 pub(super) use {copy::Incoming, stage::Stage};
 
 use super::Response;

@@ -19,7 +19,7 @@ pub use super::properties::{Access, MAX_DELETION, Walk};
 pub use super::turns::ask_for_turn;
 pub use super::values::SlotSize;
 
-/// For how long a server keeps a [visit](kvraft_rsm::internal::Envelope::VISIT) waiting.
+/// For how long a server keeps a [visit](kvraft_engine::Envelope::VISIT) waiting.
 pub const MAX_VISIT: Duration = Duration::from_secs(1);
 
 /// How a leader copies a database to another group: see `group/copy.rs`.
@@ -49,8 +49,8 @@ pub mod calls {
 use super::calls::{ExecutorLink, Notifications};
 use super::group::{GroupId, Plan, UNANSWERED};
 use super::{Command, Response, Store, Values};
-use crate::slots::{BySlot, SLOTS, Slot, slot_of_database};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_engine::slots::{BySlot, SLOTS, Slot, slot_of_database};
 use labgob::Bytes;
 use labrpc::Rng;
 use std::ops::Range;

@@ -1,6 +1,6 @@
 //! The key/value store: maps keys to values, both of them bytes.
 //!
-//! The store doesn't handle servers, terms or retries: [`rsm`](kvraft_rsm) does. But the store
+//! The store doesn't handle servers, terms or retries: [the engine](kvraft_engine) does. But the store
 //! holds the [`Sessions`], the record of each client's latest command, because they must be in the
 //! same snapshot as the data.
 //!
@@ -25,50 +25,37 @@
 //! values can change meanwhile: the store keeps each old value until its part has been made
 //! (`values/frozen.rs`). `snapshot.rs` has the format.
 
-#![cfg_attr(
-    not(feature = "whole"),
-    allow(dead_code, unused_imports, rustdoc::broken_intra_doc_links)
-)]
-
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod calendar;
 mod calls;
+mod clock;
 mod command;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod databases;
 mod encodings;
 pub mod group;
-#[cfg(any(feature = "whole", not(feature = "values")))]
-mod hooks;
+pub mod handover;
 #[doc(hidden)]
-#[cfg(any(feature = "whole", not(feature = "values")))]
 pub mod internal;
 mod large;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod limited;
 mod offer;
 mod policy;
 mod properties;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 pub mod recorded;
 mod response;
 mod rows;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod service;
-#[cfg(any(feature = "whole", not(feature = "values")))]
+pub mod sharding;
+mod sizes;
 mod snapshot;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod turns;
 mod values;
 
-use kvraft_rsm::Sessions;
+use kvraft::rsm::Sessions;
 use serde::{Deserialize, Serialize};
 
+pub use clock::{counting_from, counts_from};
 pub use command::{Command, Existing, Expires, OldDeadline};
-#[cfg(any(feature = "whole", not(feature = "values")))]
 pub use databases::DATABASES;
-#[doc(inline)]
-pub use kvraft_sharding::{handover, slots};
 pub use response::{Failure, Response};
 pub use values::Values;
 
@@ -103,12 +90,13 @@ pub const OVERHEAD: usize = 64;
 
 /// The state of one replica of the store.
 ///
-/// [`save`](kvraft_rsm::Service::save) encodes all of it. `labgob::encode` leaves out when keys
+/// [`save`](kvraft_engine::Hosted::save) encodes all of it. `labgob::encode` leaves out when keys
 /// expire, which are watched, collections, databases above 0, and the [groups](group).
 ///
 /// ```
-/// use kvraft::rsm::{Outcome, Service};
-/// use kvraft::store::{Command, Response, Store};
+/// use kvraft::rsm::Outcome;
+/// use kvraft_engine::Hosted;
+/// use kvraft_store::{Command, Response, Store};
 ///
 /// let mut store = Store::default();
 /// let get = Command::Get { key: "x".into() };
@@ -118,7 +106,6 @@ pub const OVERHEAD: usize = 64;
 /// assert_eq!(store.apply(&append("23")), Outcome::Done(Response::Integer(3)));
 /// assert_eq!(store.apply(&get), Outcome::Done(Response::Value(Some("123".into()))));
 /// ```
-#[cfg(any(feature = "whole", not(feature = "values")))]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Store {
     values: Values,

@@ -2,7 +2,7 @@
 
 use super::calls::{Call, Mode};
 use super::{Command, Response};
-use kvraft_rsm::internal::Envelope;
+use kvraft_engine::Envelope;
 use serde::{Deserialize, Serialize};
 
 /// A call that can take the place of the commands after it.

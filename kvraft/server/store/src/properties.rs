@@ -11,8 +11,8 @@ use super::group::op::{self as group, GroupOp};
 use super::large;
 use super::values::KEYS_AT_ONCE;
 use super::{Command, Existing, Expires, Failure, MAX_VALUE, OVERHEAD, Response};
-use crate::slots::{Slot, slot_of};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_engine::slots::{Slot, slot_of};
 use labgob::Bytes;
 use std::slice;
 use std::time::Duration;
@@ -209,13 +209,13 @@ impl Command {
     }
 
     /// Does what [`stamp`](Self::stamp) does. With the time of day at that stamp, it also lets a
-    /// TTL that [counts from another time](Stamp::counting_from) count from now.
+    /// TTL that [counts from another time](crate::counting_from) count from now.
     #[doc(hidden)]
     pub fn stamp_at(&mut self, now: Stamp, time_of_day: Option<Duration>) {
         let (stamp, commands): (_, &mut [_]) = match self {
             Self::SetFor { stamp, expires, .. } | Self::Expire { stamp, expires, .. } => {
                 if let (Expires::In(left), Some(from), Some(time_of_day)) =
-                    (expires, stamp.counts_from(), time_of_day)
+                    (expires, crate::counts_from(*stamp), time_of_day)
                 {
                     *left = from.saturating_add(*left).saturating_sub(time_of_day);
                 }
@@ -269,7 +269,7 @@ impl Command {
     /// Returns the lowest level of a program that knows the command. The first release has level 0.
     ///
     /// ```
-    /// use kvraft::store::Command;
+    /// use kvraft_store::Command;
     /// assert_eq!(Command::Count.level(), 0);
     /// assert_eq!(Command::All(vec![Command::Count, Command::Clear]).level(), 1);
     /// ```
@@ -284,7 +284,7 @@ impl Command {
     /// in an [`All`](Command::All) can have [`MAX_COMMAND`] together.
     ///
     /// ```
-    /// use kvraft::store::{Command, OVERHEAD};
+    /// use kvraft_store::{Command, OVERHEAD};
     /// let put = Command::Put { key: "x".into(), value: "123".into() };
     /// assert_eq!(put.size(), 4 + OVERHEAD);
     /// ```
@@ -294,7 +294,7 @@ impl Command {
         keys + bytes + scope.commands().iter().map(Self::size).sum::<usize>() + OVERHEAD
     }
 
-    /// See [`Service::extra_bytes`](kvraft_rsm::Service::extra_bytes).
+    /// See [`Hosted::extra_bytes`](kvraft_engine::Hosted::extra_bytes).
     pub(super) fn extra_bytes(&self) -> usize {
         let Properties { scope, extra_bytes, .. } = self.properties();
         extra_bytes + scope.commands().iter().map(Self::extra_bytes).sum::<usize>()
@@ -319,7 +319,7 @@ impl Command {
     /// [`In`](Command::In).
     ///
     /// ```
-    /// use kvraft::store::Command;
+    /// use kvraft_store::Command;
     /// assert_eq!(Command::Count.in_database(0), Command::Count);
     /// assert_eq!(Command::Count.in_database(3).split_database(), (3, &Command::Count));
     /// ```
@@ -364,7 +364,7 @@ impl Command {
     /// Returns the slot of the command, if all its keys are in the same one.
     ///
     /// ```
-    /// use kvraft::store::Command;
+    /// use kvraft_store::Command;
     /// let both = |a: &str, b: &str| Command::All([a, b].map(|key| Command::Get { key: key.into() }).into());
     /// assert_eq!(both("{foo}1", "{foo}2").slot(), Some(12182));
     /// assert_eq!(both("foo1", "foo2").slot(), None);

@@ -3,22 +3,24 @@
 use crate::{
     Command, Existing, MAX_COMMAND, MAX_KEY, MAX_PAGE, MAX_SESSIONS, MAX_STATE, MAX_VALUE, Store,
 };
-use kvraft_rsm::{Config, Gateway, MIN_RESULTS, MIN_SESSIONS, Once, Reads, Server, Service};
+use kvraft::rsm::Reads;
+use kvraft_engine::{Config, Gateway, Hosted, MIN_RESULTS, MIN_SESSIONS, Once, Server};
 use labgob::Bytes;
 use labrpc::{CrashPoint, Fingerprint, Network, NodeId, World};
-use raft::{Consensus, Raft};
+use raft::Raft;
+use raft::beyond::Extensions;
 use std::time::Duration;
 
 /// Grows when servers do something else in a rare situation that the hash doesn't cover, such as a
 /// slow link.
 const REVISION: u32 = 3;
 
-/// Returns the program's version, a hash of its behaviour, its [level](Service::level) and a
+/// Returns the program's version, a hash of its behaviour, its [level](Hosted::level) and a
 /// revision. The hash covers the limits and a short simulated run, in which three servers elect a
 /// leader, do all commands of level 0, and replace the leader.
 ///
 /// ```
-/// assert_eq!(kvraft::recorded::program(), kvraft::recorded::program());
+/// assert_eq!(kvraft_store::recorded::program(), kvraft_store::recorded::program());
 /// ```
 #[inline] // Only a package that calls this function compiles its server.
 pub fn program() -> String {
@@ -26,8 +28,7 @@ pub fn program() -> String {
 }
 
 /// Returns [`program`]. `R` must wrap [`Raft`] and change nothing.
-#[doc(hidden)]
-pub fn program_over<R: Consensus + 'static>() -> String {
+pub fn program_over<R: Extensions + 'static>() -> String {
     let mut world = World::new(1, Network::unreliable());
     let servers = [0, 1, 2].map(NodeId::new);
     let config = Config {

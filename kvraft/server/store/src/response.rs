@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The response to a [`Command`].
 ///
 /// ```
-/// use kvraft::store::Response;
+/// use kvraft_store::Response;
 /// assert_ne!(Response::Value(None), Response::Value(Some("".into())), "missing is not empty");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ pub enum Response {
 /// The reason why the store refuses a command.
 ///
 /// ```
-/// use kvraft::store::{Command, Failure, Response, Values};
+/// use kvraft_store::{Command, Failure, Response, Values};
 ///
 /// let mut values = Values::default();
 /// values.apply(&Command::Put { key: "x".into(), value: "one".into() });

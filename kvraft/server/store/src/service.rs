@@ -5,9 +5,9 @@ use crate::group::{self, GroupOp, Stage, UNANSWERED};
 use crate::offer::CallOffer;
 use crate::snapshot::FirstPart;
 use crate::values::{DATABASE_MARK, ResponseBudget};
-use crate::{Command, Failure, Response, Store, Values, hooks, large};
-use kvraft_rsm::internal::Hooks;
-use kvraft_rsm::{Outcome, Service, Sessions, Stamp};
+use crate::{Command, Failure, Response, Store, Values, large, sizes, turns};
+use kvraft::rsm::{Outcome, Sessions, Stamp};
+use kvraft_engine::{Ask, Claim, Hosted, Situation};
 use std::time::Duration;
 
 impl Store {
@@ -54,11 +54,11 @@ impl Store {
     }
 }
 
-impl Service for Store {
+impl Hosted for Store {
     type Op = Command;
     type Reply = Response;
 
-    const HOOKS: Hooks<Self> = hooks::HOOKS;
+    const TIME_OF_DAY_LEVEL: Option<u16> = Some(TimeOfDay::LEVEL);
 
     fn apply(&mut self, command: &Command) -> Outcome<Response> {
         match command {
@@ -108,8 +108,8 @@ impl Service for Store {
         matches!(command, Command::Tick(_) | Command::TimeOfDay { .. })
     }
 
-    fn stamp(command: &mut Command, stamp: Stamp) {
-        command.stamp(stamp);
+    fn stamp(&self, command: &mut Command, stamp: Stamp) {
+        command.stamp_at(stamp, self.time_of_day(stamp));
     }
 
     #[inline]
@@ -215,5 +215,51 @@ impl Service for Store {
         }
         FirstPart::decode(part)?.load_into(self);
         Ok(())
+    }
+
+    #[inline]
+    fn execution_level(&self, command: &Command, situation: Situation) -> Option<u16> {
+        sizes::execution_level(self, command, situation)
+    }
+
+    fn piece_bytes(&self) -> Option<usize> {
+        Some(self.executor.sizes.piece)
+    }
+
+    #[inline]
+    fn may_span_entries(command: &Command) -> bool {
+        sizes::may_span_entries(command)
+    }
+
+    fn abandoned(request: &Command, effects: &Command) -> Option<Response> {
+        sizes::abandoned(request, effects)
+    }
+
+    #[inline]
+    fn growth(&self, command: &Command) -> usize {
+        sizes::growth(self, command)
+    }
+
+    #[inline]
+    fn would_fill(&self, bytes: usize) -> bool {
+        sizes::would_fill(self, bytes)
+    }
+
+    #[inline]
+    fn asks_for_turn(command: &Command) -> Option<Ask> {
+        turns::asked_turn(command.split_database().1)
+    }
+
+    fn ends_turn(command: &Command) -> bool {
+        turns::compares_versions(command.split_database().1)
+    }
+
+    fn disturbs(command: &Command, claim: &dyn Claim) -> bool {
+        turns::disturbs(command, claim)
+    }
+
+    fn fixed_addresses(&self) -> Option<&[String]> {
+        let own = self.membership()?;
+        Some(own.plan().group(own.me()).map_or(&[], |group| &group.servers))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Command;
 use super::properties::{Scope, Walk};
-use kvraft_rsm::internal::{Ask, Claim, Envelope};
+use kvraft_engine::{Ask, Claim, Envelope};
 use labgob::Bytes;
 use std::any::Any;
 use std::collections::BTreeSet;

@@ -1,20 +1,15 @@
 //! The keys and values of a store, and the tables beside them.
 
 mod apply;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod backlog;
 mod budget;
 mod change;
 mod chunks;
 mod deadlines;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod draft;
 mod draw;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod frozen;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod index;
-#[cfg(any(feature = "whole", not(feature = "values")))]
 mod invariants;
 mod key_map;
 mod numbers;
@@ -24,8 +19,6 @@ mod text;
 mod traits;
 mod value;
 mod versions;
-#[cfg(all(feature = "values", not(feature = "whole")))]
-mod without_store;
 
 use super::calls::{Call, Mode};
 use super::large::MAX_LARGE_VALUE;
@@ -34,9 +27,10 @@ use super::policy::Policy;
 use super::properties::Scope;
 use super::rows::Garbage;
 use super::{Command, Expires, Failure, MAX_KEY, MAX_VALUE, OVERHEAD, Response};
+use crate::clock::Clock;
 use deadlines::{Deadlines, changed_deadline};
 use key_map::{Entry, KeyMap};
-use kvraft_rsm::{ClusterClock, Stamp};
+use kvraft::rsm::Stamp;
 use labgob::Bytes;
 use serde::Deserialize;
 use single::Table;
@@ -47,9 +41,6 @@ use std::time::Duration;
 use text::Text;
 use value::Edit;
 use versions::Versions;
-#[cfg(all(feature = "values", not(feature = "whole")))]
-use without_store::{Backlog, Frozen, Index};
-#[cfg(any(feature = "whole", not(feature = "values")))]
 use {frozen::Frozen, index::Index};
 
 pub(super) use budget::ResponseBudget;
@@ -57,9 +48,7 @@ pub(super) use change::Change;
 pub(super) use chunks::DATABASE_MARK;
 pub use single::Shape;
 pub use value::{Collection, Value};
-#[cfg(any(feature = "whole", not(feature = "values")))]
 pub(super) use {backlog::Backlog, frozen::Head};
-#[cfg(any(feature = "whole", not(feature = "values")))]
 pub use {backlog::MAX_BACKLOG, draft::Draft, draft::Victims, index::SlotSize};
 
 /// How many keys one entry in the log deletes or adds to the index, at most. The server does
@@ -73,7 +62,7 @@ pub const KEYS_AT_ONCE: usize = 4_096;
 /// adds that.
 ///
 /// ```
-/// use kvraft::store::{Command, Response, Values};
+/// use kvraft_store::{Command, Response, Values};
 ///
 /// let mut values = Values::default();
 /// let put = |key: &str| Command::Put { key: key.into(), value: "1".into() };
@@ -443,7 +432,7 @@ impl Table for Values {
         self.map.deadline(key)
     }
 
-    fn clock(&self) -> &ClusterClock {
+    fn clock(&self) -> &Clock {
         &self.deadlines.clock
     }
 

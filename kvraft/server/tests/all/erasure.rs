@@ -1,10 +1,10 @@
 //! When deleted data leaves the disks of simulated servers.
 
 use crate::frontend::add;
-use kvraft::rsm::{Config, Gateway};
-use kvraft::store::Store;
+use kvraft_engine::{Config, Gateway};
 use kvraft_server::metrics::Published;
 use kvraft_server::{Connection, Figures, GatewayFrontend, RedisFrontend, Shared};
+use kvraft_store::Store;
 use labrpc::{CrashPoint, Network, NodeId, Persister, World};
 use raft::Raft;
 use runtime::{Frontend, Status};

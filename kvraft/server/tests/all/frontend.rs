@@ -1,11 +1,11 @@
 //! The frontend with a real gateway, in the simulator.
 
-use kvraft::rsm::{Config, Gateway, Once, Server};
-use kvraft::store::{Command, Store};
+use kvraft_engine::{Config, Gateway, Once, Server};
 use kvraft_server::metrics::Published;
 use kvraft_server::{
     Connection, Figures, GatewayFrontend, Protocol, RedisFrontend, Shared, TextProtocol,
 };
+use kvraft_store::{Command, Store};
 use labrpc::{Disk, Network, NodeId, Process, World};
 use raft::{InstallSnapshot, LogId, Raft, Term};
 use runtime::internal::Stall;
@@ -120,10 +120,14 @@ fn a_server_that_cannot_read_a_snapshot_says_so() {
         frontend.receive(0, b"INFO\r\n");
         world.poke(servers[0], |gateway, cx| {
             frontend.advance(gateway, cx, &Status::default());
-            let snapshot =
-                InstallSnapshot { term: Term::new(9), last: LogId::new(1, 9), state: "?".into() };
+            let snapshot = InstallSnapshot {
+                term: Term::new(9),
+                last: LogId::new(1, 9),
+                state: "?".into(),
+                members: None,
+            };
             let message = raft::Message::InstallSnapshot(snapshot);
-            gateway.on_message(cx, servers[1], kvraft::rsm::Message::Raft(message));
+            gateway.on_message(cx, servers[1], kvraft_engine::Message::Raft(message));
         });
         let output = frontend.next_output().unwrap().bytes;
         String::from_utf8(std::mem::take(output)).unwrap()

@@ -1,7 +1,8 @@
 //! The reads that answer `GET /health`, in the simulator.
 
 use crate::frontend::{add, lose_disk};
-use kvraft::rsm::{Config, Reads};
+use kvraft::rsm::Reads;
+use kvraft_engine::Config;
 use kvraft_host::dispatch::Direct;
 use kvraft_host::health::{Health, LIMIT, Questions, SERVES};
 use kvraft_server::Server;

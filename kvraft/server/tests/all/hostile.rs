@@ -3,8 +3,8 @@
 use crate::answers::{command, show};
 use crate::server::{Node, Server};
 use allocation_counter::measure;
-use kvraft::store::{Command, MAX_COMMAND, MAX_KEY, MAX_VALUE, Response};
 use kvraft_server::{Connection, NoAnswer, Protocol, Shared};
+use kvraft_store::{Command, MAX_COMMAND, MAX_KEY, MAX_VALUE, Response};
 use proptest::prelude::*;
 
 fn send(server: &mut Server, bytes: &[u8]) -> String {

@@ -1,10 +1,11 @@
 //! Pipelines of any shape: how many rounds they take, and that sharing a round makes no difference to a command.
 
 use crate::answers::show;
-use kvraft::rsm::{Outcome, Service};
-use kvraft::store::{Command, Failure, MAX_VALUE, Store};
+use kvraft::rsm::Outcome;
+use kvraft_engine::Hosted;
 use kvraft_host::HostInfo;
 use kvraft_server::{Connection, NoAnswer, NodeInfo, Protocol, Shared};
+use kvraft_store::{Command, Failure, MAX_VALUE, Store};
 use labgob::Bytes;
 use labrpc::Rng;
 use std::collections::BTreeSet;

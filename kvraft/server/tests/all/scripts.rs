@@ -5,7 +5,7 @@
 
 use crate::answers::show;
 use crate::server::{Node, Server};
-use kvraft::store;
+use kvraft_server::store;
 use kvraft_server::{NoAnswer, Protocol};
 use std::error::Error;
 use std::fmt::Write;

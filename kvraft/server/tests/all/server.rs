@@ -1,8 +1,8 @@
 //! A server with one client, whose store answers at once.
 
 use crate::answers::show;
-use kvraft::store::{Command, Values};
 use kvraft_server::{Connection, NodeInfo, Protocol, Shared};
+use kvraft_store::{Command, Values};
 use std::rc::Rc;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! The protocol of text lines.
 
 use crate::server::Node;
-use kvraft::store::{Command, Response, Store};
 use kvraft_server::{NoAnswer, Protocol, TextProtocol};
+use kvraft_store::{Command, Response, Store};
 
 fn connect() -> TextProtocol<Store> {
     let parse = |line: &str| match line.split_once(' ') {

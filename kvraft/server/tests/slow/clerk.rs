@@ -1,7 +1,7 @@
 //! `replicated::Clerk` with real servers.
 
 use crate::machine::{Client, DEFAULT_LOG_LIMIT, KillOnDrop, Machine, succeeds, wait_for};
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use replicated::Clerk;
 use replicated::client::internal::{Effect, request_of};
 use replicated::client::{Builder, ErrorKind, Value};

@@ -1,9 +1,9 @@
 //! Numbered databases on real servers.
 
 use crate::machine::{KillOnDrop, Machine, start_new, stop, succeeds, wait_for};
-use kvraft::rsm::{Once, Service};
-use kvraft::store::Store;
+use kvraft_engine::{Hosted, Once};
 use kvraft_server::BackupWriter;
+use kvraft_store::Store;
 use std::fs::File;
 use std::process::Child;
 

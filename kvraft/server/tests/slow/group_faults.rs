@@ -3,7 +3,7 @@
 use crate::groups::{BOTH, expect_soon};
 use crate::machine::{Client, Machine, connect, fails, run, stop, succeeds, wait_for};
 use crate::monitoring::get;
-use kvraft::slots::slot_of;
+use kvraft_engine::slots::slot_of;
 use std::fs;
 use std::io::BufRead;
 

@@ -3,14 +3,15 @@
 use crate::machine::{
     Client, KillOnDrop, Machine, connect, fails, program, run, stop, succeeds, wait_for,
 };
-use kvraft::rsm::{OnceOp, Seq};
-use kvraft::slots::slot_of;
-use kvraft::store::group::{GroupOp, Route};
-use kvraft::store::{Command, Response};
-use kvraft_groups::{Ask, Request};
+use kvraft::rsm::Seq;
+use kvraft_engine::OnceOp;
+use kvraft_engine::slots::slot_of;
 use kvraft_server::link::{MAX_FRAME, write_frame};
 use kvraft_server::serve::Serve;
 use kvraft_server::{CallError, Running};
+use kvraft_store::group::{GroupOp, Route};
+use kvraft_store::sharding::{Ask, Request};
+use kvraft_store::{Command, Response};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, Read, Write};

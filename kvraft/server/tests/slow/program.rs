@@ -11,8 +11,8 @@ mod terminal;
 
 use crate::machine::{Client, KillOnDrop, Machine, connect, converse, exchange, fails, program};
 use crate::machine::{program_after, run, start_new, stop, succeeds, wait_for};
-use kvraft::recorded::Setup;
-use kvraft::rsm::Gateway;
+use kvraft_engine::Gateway;
+use kvraft_engine::recorded::Setup;
 use kvraft_server::ServerMessage;
 use labrpc::recording::{Difference, Recording};
 use labrpc::{Context, Disk, Persister};
@@ -233,7 +233,7 @@ fn keys_are_secret_and_never_overwritten() {
 pub fn replay(recording: &Path) -> (Disk, Option<Difference>) {
     let bytes = fs::read(recording).unwrap();
     let recording = Recording::read(&bytes).unwrap();
-    assert_eq!(recording.start.program, kvraft::recorded::program());
+    assert_eq!(recording.start.program, kvraft_store::recorded::program());
     let setup: Setup = labgob::decode(&recording.start.setup).unwrap();
     let mut replay = recording.replay(
         |cx: &mut Context<'_, ServerMessage>, memory| {

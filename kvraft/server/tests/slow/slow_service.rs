@@ -3,8 +3,9 @@
 #![allow(clippy::disallowed_methods, reason = "the service takes real time")]
 
 use clap::Parser;
-use kvraft::recorded::Setup;
-use kvraft::rsm::{Gateway, Outcome, Service, Sessions};
+use kvraft::rsm::{Outcome, Service, Sessions};
+use kvraft_engine::Gateway;
+use kvraft_engine::recorded::Setup;
 use kvraft_server::serve::Serve;
 use kvraft_server::{CallError, Running};
 use labrpc::recording::Recording;

@@ -5,7 +5,7 @@ use crate::connection::{Address, Connection, Reply};
 use crate::fixed_keys::FixedKeys;
 use crate::groups::{GROUP_FIGURES, Groups, in_group};
 use crate::servers::{QUESTION_LIMIT, in_a_group};
-use kvraft::slots::{Slot, slot_of};
+use kvraft_engine::slots::{Slot, slot_of};
 use serde_json::Value;
 use std::fmt;
 use std::fs::File;

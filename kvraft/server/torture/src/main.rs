@@ -210,6 +210,6 @@ mod tests {
 
     #[test]
     fn the_manual_has_valid_command_lines() {
-        manual::check::<Arguments>("torture");
+        support::manual::check::<Arguments>("torture");
     }
 }

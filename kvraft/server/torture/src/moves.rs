@@ -4,7 +4,7 @@ use crate::admin::Admin;
 use crate::clients::Round;
 use crate::faults::{Counts, Fault, draw_time};
 use crate::queues::MOVING_DATABASE;
-use kvraft::slots::{Slot, slot_of};
+use kvraft_engine::slots::{Slot, slot_of};
 use labrpc::Rng;
 use std::thread::sleep;
 use std::time::{Duration, Instant};

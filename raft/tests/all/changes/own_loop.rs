@@ -2,9 +2,10 @@
 
 use super::{Cluster, Server, id, stand, with_learner};
 use labrpc::{NodeId, Persister};
+use raft::beyond::Extensions;
+use raft::beyond::TransferError;
 use raft::{
-    Applied, Change, ChangeError, Config, Consensus, InstallSnapshot, LogId, Members, Message,
-    NotLeader, Raft, Term, TransferError,
+    Applied, Change, ChangeError, Config, Consensus, LogId, Members, Message, NotLeader, Raft, Term,
 };
 
 const ALL: [usize; 4] = [0, 1, 2, 3];
@@ -206,9 +207,7 @@ fn a_notice_that_no_correct_server_can_have_sent_is_refused() {
     let Server { raft, driver, .. } = &mut cluster.servers[2];
     let state = driver.disk.state().to_vec();
     for members in [with_server, outdated] {
-        let (term, last) = (Term::new(1), LogId::BEFORE_FIRST);
-        let mut notice = Message::InstallSnapshot(InstallSnapshot { term, last, state: "".into() });
-        Raft::replace_list(&mut notice, Some(&members));
+        let notice = Message::Removed { term: Term::new(1), members };
         raft.on_message(&mut driver.cx(), id(0), notice);
     }
     assert_eq!((raft.is_removed(), raft.status().refused), (false, 2));
@@ -274,11 +273,8 @@ fn a_transfer_lets_the_first_command_of_a_term_pass() {
 fn damaged_snapshots_and_notices_cause_no_panic() {
     let mut cluster = with_learner();
     let snapshot = cluster.snapshot_message(b"state");
-    let mut notice = snapshot.clone();
-    *Raft::snapshot_in(&mut notice).unwrap().1 = LogId::BEFORE_FIRST;
-    let without = cluster.list_of(2).after(&Change::Remove(id(2))).unwrap();
-    Raft::replace_list(&mut notice, Some(&without));
-    assert!(Raft::snapshot_in(&mut notice).is_none());
+    let members = cluster.list_of(2).after(&Change::Remove(id(2))).unwrap();
+    let notice = Message::Removed { term: cluster.servers[0].raft.status().term, members };
     let mut decoded = 0;
     for bytes in [snapshot.encode(), notice.encode()] {
         for (at, byte) in (0..bytes.len()).flat_map(|at| (0..=255).map(move |byte| (at, byte))) {

@@ -1,16 +1,33 @@
-//! The state of a group. It installs and deletes shards by the rules of [`kvraft::handover`].
+//! The state of a group. Each request to move a shard names its configuration, so that a late or
+//! repeated one changes nothing.
 
 use super::Store;
 use crate::StateMachine;
 use crate::shards::{
     ConfigNum, FIRST_GROUP, FIRST_NUM, Gid, GroupOp, GroupReply, SHARDS, shard_of,
 };
-use kvraft::handover::{Install, Phase, Place};
+use serde::{Deserialize, Serialize};
+
+/// What a group knows of a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Place {
+    /// The configuration of the shard's latest move to or from this group.
+    number: ConfigNum,
+    /// `None` if the group doesn't have the shard.
+    phase: Option<Phase>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Phase {
+    Serving,
+    /// The group keeps the contents until the next owner has them.
+    Leaving,
+}
 
 /// The state of a group: the place and the keys of each shard.
 #[derive(Clone, Debug)]
 pub struct Group {
-    shards: Vec<(Place<ConfigNum>, Store)>,
+    shards: Vec<(Place, Store)>,
 }
 
 impl Group {
@@ -48,7 +65,8 @@ impl StateMachine for Group {
             }
             GroupOp::Install { shard, num, contents } => {
                 let (place, store) = &mut self.shards[shard.index()];
-                if place.on_install(num) == Install::New {
+                // A second install would undo the writes since the first one.
+                if num > place.number {
                     *place = Place { number: num, phase: Some(Phase::Serving) };
                     store.restore(&contents);
                 }
@@ -56,7 +74,8 @@ impl StateMachine for Group {
             }
             GroupOp::Delete { shard, num } => {
                 let (place, store) = &mut self.shards[shard.index()];
-                if place.may_drop(num) {
+                // A late request must not delete a shard that is leaving again.
+                if place.phase == Some(Phase::Leaving) && place.number == num {
                     (place.phase, *store) = (None, Store::default());
                 }
                 GroupReply::Done

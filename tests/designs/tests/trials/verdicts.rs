@@ -155,15 +155,15 @@ thread_local! {
     static HAS_HUNG: Cell<bool> = const { Cell::new(false) };
 }
 
-type Cx<'a> = Context<'a, kvraft::common::Message>;
+type Cx<'a> = Context<'a, kvraft::server::Message>;
 
 impl Lab3 for LiesAndHangs {
-    type Message = kvraft::common::Message;
+    type Message = kvraft::server::Message;
     type Server = kvraft::server::Server<RecordingRaft<Raft>>;
     type Clerk = Self;
 
     fn server(cx: &mut Cx<'_>, servers: &[NodeId], config: &kvraft::rsm::Config) -> Self::Server {
-        Self::Server::boot(cx, servers, config)
+        Self::Server::boot(cx, servers, kvraft::server::Store::default(), config.clone())
     }
 
     fn clerk(cx: &mut Cx<'_>, servers: &[NodeId]) -> Self {
@@ -187,7 +187,7 @@ impl KvClerk for LiesAndHangs {
 }
 
 impl Process for LiesAndHangs {
-    type Message = kvraft::common::Message;
+    type Message = kvraft::server::Message;
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Self::Message) {
         if self.hangs {

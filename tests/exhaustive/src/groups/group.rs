@@ -1,7 +1,7 @@
 //! A group: what each entry in its log does.
 
 use super::bounds::{Bounds, MOST_SLOTS, Rule};
-use kvraft::handover::{Install, Phase, Place};
+use kvraft_store::handover::{Install, Phase, Place};
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Group {

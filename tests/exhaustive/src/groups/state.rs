@@ -5,7 +5,7 @@ use super::client::Client;
 use super::group::{Answer, Group, Request, Transfer};
 use super::search::{self, Model};
 use harness::{Outcome, ensure};
-use kvraft::handover::{Install, Phase};
+use kvraft_store::handover::{Install, Phase};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub type State = search::State<Groups, Network, Client>;

@@ -7,6 +7,7 @@
 //! - All followers count as keeping up.
 
 use labrpc::{Context, Instant, NodeId, Persister};
+use raft::beyond::Extensions;
 use raft::{
     Applied, Change, ChangeError, Config, Consensus, Index, LogId, Members, Message, NotLeader,
     PreVoteReply, Raft, Status, View,
@@ -63,8 +64,8 @@ impl Consensus for Clockless {
         let config = Config { pre_vote: true, check_quorum: true, election_timeout, ..config };
         let peers = if founders.contains(&cx.me) { founders } else { &[] };
         let mut raft = Raft::boot(cx, peers, config);
-        // As under `rsm`, removed servers aren't told, and go on voting.
-        raft.resume(&[]).expect("there is nothing to decode");
+        // As in a real server, removed servers aren't told, and go on voting.
+        raft.turn_off_removal_notices();
         Self { raft, now: cx.now }
     }
 
@@ -97,17 +98,6 @@ impl Consensus for Clockless {
         self.step(cx, |raft, cx| raft.propose(cx, command))
     }
 
-    fn change(
-        &mut self,
-        cx: &mut Cx<'_>,
-        version: u64,
-        change: &Change,
-        command: &[u8],
-    ) -> Result<LogId, ChangeError> {
-        self.raft.assume_all_keep_up(self.now);
-        self.step(cx, |raft, cx| raft.change(cx, version, change, command))
-    }
-
     fn snapshot(&mut self, cx: &mut Cx<'_>, up_to: Index, state: &[u8]) {
         self.step(cx, |raft, cx| raft.snapshot(cx, up_to, state));
     }
@@ -122,6 +112,19 @@ impl Consensus for Clockless {
 
     fn view(&self) -> Option<&dyn View> {
         self.raft.view()
+    }
+}
+
+impl Extensions for Clockless {
+    fn change(
+        &mut self,
+        cx: &mut Cx<'_>,
+        version: u64,
+        change: &Change,
+        command: &[u8],
+    ) -> Result<LogId, ChangeError> {
+        self.raft.assume_all_keep_up(self.now);
+        self.step(cx, |raft, cx| raft.change(cx, version, change, command))
     }
 
     fn members(&self, at: Index) -> Option<&Members> {

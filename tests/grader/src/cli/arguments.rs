@@ -145,6 +145,6 @@ mod tests {
 
     #[test]
     fn the_manual_has_valid_command_lines() {
-        manual::check::<Arguments>("grader");
+        support::manual::check::<Arguments>("grader");
     }
 }

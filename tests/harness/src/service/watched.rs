@@ -3,7 +3,6 @@
 //! A service need not be [`Send`], so the test can't run it on another thread and give up. Instead, another thread watches
 //! the test, and prints what the service is doing if that takes long. This never changes the result of a test.
 
-use kvraft::rsm::internal::{Hooks, Wrapper};
 use kvraft::rsm::{Outcome, Service, Sessions, Stamp};
 use labrpc::{NodeId, SimTime};
 use std::fmt;
@@ -113,8 +112,6 @@ impl<S: Service> Service for Watched<S> {
     type Op = S::Op;
     type Reply = S::Reply;
 
-    const HOOKS: Hooks<Self> = Hooks::FORWARDED;
-
     fn apply(&mut self, op: &S::Op) -> Outcome<S::Reply> {
         let set = |applying| {
             let mut place = lock(&self.place);
@@ -139,32 +136,8 @@ impl<S: Service> Service for Watched<S> {
         S::health_read()
     }
 
-    fn is_idempotent(op: &S::Op) -> bool {
-        S::is_idempotent(op)
-    }
-
     fn stamp(op: &mut S::Op, stamp: Stamp) {
         S::stamp(op, stamp);
-    }
-
-    fn time_left(&self, now: Stamp) -> Option<Duration> {
-        self.service.time_left(now)
-    }
-
-    fn tick() -> Option<S::Op> {
-        S::tick()
-    }
-
-    fn state_bytes(&self) -> Option<usize> {
-        self.service.state_bytes()
-    }
-
-    fn sees_expired(&self, read: &S::Op, now: Stamp) -> bool {
-        self.service.sees_expired(read, now)
-    }
-
-    fn extra_bytes(op: &S::Op) -> usize {
-        S::extra_bytes(op)
     }
 
     fn level(&self) -> u16 {
@@ -175,20 +148,8 @@ impl<S: Service> Service for Watched<S> {
         S::needs(op)
     }
 
-    fn shares_count(op: &S::Op) -> bool {
-        S::shares_count(op)
-    }
-
-    fn without_room(&self, op: &S::Op) -> Option<S::Reply> {
-        self.service.without_room(op)
-    }
-
     fn refuses(&self, op: &S::Op) -> Option<S::Reply> {
         self.service.refuses(op)
-    }
-
-    fn known_result(&self, op: &S::Op) -> Option<S::Reply> {
-        self.service.known_result(op)
     }
 
     fn save(&self) -> Vec<u8> {
@@ -218,38 +179,6 @@ impl<S: Service> Service for Watched<S> {
     fn checks_encoding() -> bool {
         S::checks_encoding()
     }
-
-    fn on_entry(&mut self, index: raft::Index) {
-        self.service.on_entry(index);
-    }
-
-    fn fault(&self) -> Option<&str> {
-        self.service.fault()
-    }
-}
-
-impl<S: Service> Wrapper for Watched<S> {
-    type Inner = S;
-
-    fn inner(&self) -> &S {
-        &self.service
-    }
-
-    fn inner_mut(&mut self) -> &mut S {
-        &mut self.service
-    }
-
-    fn inner_op(op: &S::Op) -> &S::Op {
-        op
-    }
-
-    fn inner_op_mut(op: &mut S::Op) -> &mut S::Op {
-        op
-    }
-
-    fn outer_reply(reply: S::Reply) -> S::Reply {
-        reply
-    }
 }
 
 #[cfg(test)]
@@ -263,7 +192,7 @@ mod tests {
             let names = lines.filter_map(|line| line.strip_prefix("    fn ")?.split('(').next());
             names.map(str::to_string).collect()
         };
-        let service = include_str!("../../../../kvraft/replicated/engine/src/service.rs");
+        let service = include_str!("../../../../kvraft/src/rsm/service.rs");
         assert_eq!(
             methods(include_str!("watched.rs"), "Service for Watched<S> {"),
             methods(service, "pub trait Service: Clone + Debug {")

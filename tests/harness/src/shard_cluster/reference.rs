@@ -2,7 +2,6 @@
 
 use super::{GroupInfo, Lab4A, Lab4B, ShardImpl};
 use crate::Failure;
-use crate::kv_cluster::replies::text;
 use crate::node::{GroupStatus, KvClerk, LabServer, MasterClerk};
 use crate::panics::throw;
 use crate::property::Rule;
@@ -168,7 +167,7 @@ fn status_of<R: Consensus>(group: &Group<RecordingRaft<R>>) -> GroupStatus<'_> {
 
 fn has_keys(state: &State) -> bool {
     match state {
-        State::Serving(contents) | State::Parked(contents) => !contents.values.is_empty(),
+        State::Serving(contents) | State::Parked(contents) => !contents.values.by_key().is_empty(),
         State::Leaving { contents, .. } => !contents.is_empty(),
         State::Awaited { .. } => false,
     }
@@ -236,6 +235,10 @@ impl<R: Consensus> KvClerk for ShardClerkNode<R> {
     }
 
     fn reply(&self) -> Option<&str> {
-        self.clerk.reply().map(text)
+        Some(match self.clerk.reply()? {
+            Ok(reply) => reply.text(),
+            // All values of scenarios are short.
+            Err(failure) => panic!("the store has refused an operation: {failure:?}"),
+        })
     }
 }

@@ -22,7 +22,6 @@ impl<S: Service, R: Consensus> Replica for Server<S, RecordingRaft<R>> {
     }
 
     fn unfinished_reads(&self) -> u64 {
-        // While the server loads its state, it doesn't take finished reads from its Raft.
-        if self.is_loading() { 0 } else { self.raft().unfinished_reads() }
+        self.raft().unfinished_reads()
     }
 }

@@ -31,7 +31,7 @@ const LARGE_CIRCLES: &[(&str, usize)] = &[
 
 /// The file of each watched type, the start of its definition, and its most items or fields.
 const MAX_MEMBERS: &[(&str, &str, usize)] = &[
-    ("kvraft/replicated/engine/src/service.rs", "pub trait Service:", 29),
+    ("kvraft/replicated/engine/src/hosted.rs", "pub trait Service:", 29),
     ("kvraft/replicated/engine/src/server.rs", "pub struct Server<", 27),
     ("kvraft/server/redis/src/connection.rs", "pub struct Connection ", 24),
     ("raft/src/consensus.rs", "pub trait Consensus", 34),

@@ -1,7 +1,8 @@
 //! This workspace's Raft, `rsm` and store, with all faults and ready clients.
 
 use crate::node::{NODES, ms};
-use kvraft_rsm::{Config, Gateway, Once, Outcome, Reads, Server};
+use kvraft::rsm::{Outcome, Reads};
+use kvraft_engine::{Config, Gateway, Once, Server};
 use kvraft_store::{Command, Response, Store};
 use labrpc::{AnyProcess, Context, Instant, NodeId, Persister, Process, Simulation, World};
 use linearizability::{Kv, KvOp};

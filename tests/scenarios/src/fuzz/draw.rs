@@ -78,9 +78,6 @@ impl FuzzCase {
             }
         }
         case.faults = Plan::new(case.faults.0);
-        if system == System::Kv && case.snapshots.is_some() && rng.chance(1, 3) {
-            case.part_bytes = Some(pick(rng, &[1, 20, 100]));
-        }
         // In this order, the seeds that the documentation names keep their cases.
         let one_in_four = [false, true, false, false];
         case.restart_receivers = system == System::ShardKv && pick(rng, &one_in_four);
@@ -135,7 +132,7 @@ impl FuzzCase {
             // snapshot, so only high limits leave room for them.
             snapshot_tail: if snapshots > Some(500) { 5 } else { 0 },
             snapshots,
-            part_bytes: None, // drawn last
+            part_bytes: None,
             // Pre-vote alone may wait for ever for a leader that hears no replies.
             pre_vote: check_quorum && rng.chance(2, 3),
             check_quorum,

@@ -95,8 +95,6 @@ const SERVICE: &[Event] = events! {
     200: "stale request" "a request arrives after a newer one of the same client";
     200: "duplicate" "a request is in the log twice and executed once";
     50000: "stale duplicate" "a request is in the log again, after a newer one of the same client";
-    20000: "duplicate after a snapshot" "a repeated request is recognized only because of the snapshot";
-    200: "snapshot on a full disk" "a server shortens its log earlier than usual, to make room";
     200: "loaded snapshot" "a server restarts from its snapshot";
     200: "replaced state by snapshot" "a leader's snapshot replaces the state of a running server";
     200: "tells client to retry" "a deposed leader tells waiting clients to retry";

@@ -6,10 +6,11 @@ use super::server::{draw_losses, lose_disk, max_drift_ppm};
 use super::{AnyCase, FuzzCase, Subject};
 use crate::random::{any_scale, pick};
 use harness::Outcome;
-use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings, Workload};
 use harness::run::{Options, Report};
-use kvraft::rsm::{Config, Reads};
-use kvraft::slots::{SLOTS, Slot, slot_of};
+use harness::store::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings, Workload};
+use kvraft::rsm::Reads;
+use kvraft_engine::Config;
+use kvraft_engine::slots::{SLOTS, Slot, slot_of};
 use labrpc::{Chance, Fault, FaultKind, Network, Plan, Rng, SimTime};
 use std::cell::Cell;
 use std::rc::Rc;
@@ -82,8 +83,8 @@ fn settings(case: &FuzzCase, config: Config) -> Settings {
 /// Runs a case.
 pub(super) fn run(whole: &AnyCase, options: &Options) -> Report {
     let case = &whole.settings;
-    let mut setup = super::kv::setup(case, options);
-    (setup.network, setup.config.shares_room) = (Network::reliable(), true);
+    let mut setup = super::server::setup(case, options);
+    setup.network = Network::reliable();
     // The clients are no nodes here.
     let (mut case, servers) = (case.clone(), case.all_servers().len());
     let has_only_servers = |fault: &Fault| fault.nodes().iter().all(|it| it.index() < servers);

@@ -7,10 +7,10 @@ use super::phases::run_case;
 use super::{AnyCase, FuzzCase, Subject, server};
 use crate::random::{any_scale, pick};
 use crate::suites::part_server::{may_vote, members::voters, replace_disk};
-use harness::gateway_cluster::GatewayLab;
 use harness::run::{Options, Report};
+use harness::store::gateway_cluster::GatewayLab;
 use harness::{Outcome, ensure};
-use kvraft::rsm::internal::{AddedServer, ChangeOutcome, ChangeRequest};
+use kvraft_engine::{AddedServer, ChangeOutcome, ChangeRequest};
 use labrpc::{CrashPoint, Fault, Network, NodeId, Plan, Rng, SimTime};
 use raft::Members;
 use std::cell::{Cell, RefCell};
@@ -224,7 +224,7 @@ impl Operator {
     /// Returns whether all members are alive, have the committed list, and have taken their places.
     fn is_settled(&self) -> bool {
         let list = self.lab.list();
-        let has_place = |member: &raft::Member| {
+        let has_place = |member: &raft::beyond::Member| {
             let old = AddedServer::of(member).and_then(|it| it.replaces);
             member.is_voter
                 && old.is_none_or(|it| list.has_removed(it))

@@ -8,11 +8,13 @@ use super::phases::{recover, run_case, wait_until};
 use super::{AnyCase, FuzzCase, Subject};
 use crate::random::{any_scale, pick};
 use crate::suites::part_server::{may_vote, replace_disk};
-use harness::gateway_cluster::{GatewayCluster, GatewayLab, Workload};
+use harness::kv_cluster::Setup;
 use harness::run::{Options, Report, Testbed};
 use harness::script::Script;
+use harness::store::gateway_cluster::{GatewayCluster, GatewayLab, Workload};
 use harness::{Outcome, ensure};
 use kvraft::rsm::Reads;
+use kvraft_engine::Config;
 use labrpc::{CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime, World};
 use std::time::Duration;
 
@@ -122,9 +124,14 @@ pub(super) fn with_syncs_of<C: Testbed>(case: &AnyCase, mut cluster: C) -> C {
     cluster
 }
 
+pub(super) fn setup(case: &FuzzCase, options: &Options) -> Setup<Config> {
+    let config =
+        Config { part_bytes: case.part_bytes, shares_room: true, ..case.rsm_config().into() };
+    super::kv::setup(case, options).with_config(config)
+}
+
 pub(super) fn cluster(case: &FuzzCase, options: &Options) -> GatewayCluster {
-    let mut setup = super::kv::setup(case, options);
-    setup.config.shares_room = true;
+    let setup = setup(case, options);
     let workload = Workload {
         clients: case.clients,
         pause_ms: case.pause_ms.max(1),

@@ -8,11 +8,12 @@
 use super::Scale;
 use crate::load::result_of;
 use harness::Outcome;
-use harness::group_cluster::{GroupCluster, GroupLab, Order, Workload};
 use harness::kv_cluster::Setup;
 use harness::run::Testbed;
 use harness::simulation::Limits;
-use kvraft::rsm::{Config, Reads};
+use harness::store::group_cluster::{GroupCluster, GroupLab, Order, Workload};
+use kvraft::rsm::Reads;
+use kvraft_engine::Config;
 use labrpc::{Network, Trace};
 use std::time::Duration;
 

@@ -187,8 +187,8 @@ fn the_textbook_server_skips_a_no_op() {
     raft.propose(&mut earlier.cx(), &[]).unwrap();
     let mut driver = ManualDriver::new(ME);
     driver.disk = earlier.disk;
-    let config = kvraft::rsm::Config::default();
-    let mut server = kvraft::server::Server::<Raft>::boot(&mut driver.cx(), &[ME], &config);
+    let (store, config) = (kvraft::server::Store::default(), kvraft::rsm::Config::default());
+    let mut server = kvraft::server::Server::<Raft>::boot(&mut driver.cx(), &[ME], store, config);
     elect_alone(&mut server, &mut driver);
     assert_eq!(server.raft().status().commit.get(), 2);
 }

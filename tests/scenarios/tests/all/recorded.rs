@@ -1,9 +1,11 @@
 //! Recordings of servers, as the runtime makes them, and their replay.
 
 use harness::recorded::{RecordedRun, replay};
-use kvraft::recorded::{Setup, program};
-use kvraft::rsm::{Config, Gateway, GatewayCall, MessageOf, Once, Reads};
-use kvraft::store::{Command, Store};
+use kvraft::rsm::Reads;
+use kvraft_engine::recorded::Setup;
+use kvraft_engine::{Config, Gateway, GatewayCall, MessageOf, Once};
+use kvraft_store::recorded::program;
+use kvraft_store::{Command, Store};
 use labrpc::recording::{Input, Recorder, Slice, Start};
 use labrpc::{Context, Disk, Event, Instant, NodeId, Notes, Persister, Process, Rng};
 use raft::Raft;

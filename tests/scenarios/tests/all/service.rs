@@ -35,9 +35,9 @@ struct Counter {
     sessions: Sessions<u64>,
 }
 
-/// Adds one. Every operation carries the bug, because `is_idempotent` doesn't see the state.
+/// Adds one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Add(Bug);
+struct Add;
 
 impl Service for Counter {
     type Op = Add;
@@ -67,10 +67,6 @@ impl Service for Counter {
 
     fn is_read(_: &Add) -> bool {
         false
-    }
-
-    fn is_idempotent(op: &Add) -> bool {
-        op.0 == Bug::NoSessions
     }
 
     fn save(&self) -> Vec<u8> {
@@ -186,7 +182,7 @@ fn a_failure_names_the_property_and_a_page() {
         (Bug::Panic, "and no faults.\n\npanic: at "),
     ];
     for (bug, expected) in expected {
-        let message = failure(counter(bug), move |_| Add(bug));
+        let message = failure(counter(bug), move |_| Add);
         assert!(message.contains(expected), "{message}");
         let shows_states = message.matches(": Counter { bug: UnsavedState").count() == 2;
         assert_eq!(shows_states, bug == Bug::UnsavedState, "{message}");
@@ -195,7 +191,7 @@ fn a_failure_names_the_property_and_a_page() {
     // The caller's function can panic as well.
     let message = failure(counter(Bug::Panic), |rng| {
         assert!(!rng.chance(1, 5), "no such operation");
-        Add(Bug::Panic)
+        Add
     });
     assert!(message.contains("no such operation"), "{message}");
 }
@@ -204,7 +200,7 @@ fn a_failure_names_the_property_and_a_page() {
 fn an_endless_loop_is_reported_while_it_runs() {
     const IS_CHILD: &str = "TEST_OF_AN_ENDLESS_LOOP";
     if std::env::var_os(IS_CHILD).is_some() {
-        test_service(counter(Bug::EndlessLoop), 7..8, |_| Add(Bug::EndlessLoop));
+        test_service(counter(Bug::EndlessLoop), 7..8, |_| Add);
     }
     let mut test = Command::new(std::env::current_exe().expect("this program has a path"));
     test.args(["--exact", "service::an_endless_loop_is_reported_while_it_runs"]);

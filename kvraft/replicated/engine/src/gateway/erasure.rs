@@ -2,14 +2,14 @@
 
 use super::stalls::StallCall;
 use super::{Cx, Gateway};
-use crate::{ClientId, ClientMessage, Once, Request, Seq, Service};
-use raft::Consensus;
+use crate::{ClientId, ClientMessage, Hosted, Once, Request, Seq};
+use raft::beyond::Extensions;
 
 /// How many results one call asks the cluster to forget.
 const MAX_FORGOTTEN: usize = 1_000;
 
 #[doc(hidden)]
-impl<S: Service, R: Consensus> Gateway<S, R> {
+impl<S: Hosted, R: Extensions> Gateway<S, R> {
     /// Drops the entries that the snapshot covers, and all parts except its own, and lets the disk
     /// [erase](labrpc::Persister::erase) them. Does nothing unless the server
     /// [can](crate::Server::can_erase).

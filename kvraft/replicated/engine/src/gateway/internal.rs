@@ -6,15 +6,14 @@ use crate::change::{ChangeOutcome, ChangeRequest};
 use crate::encodings::{CAPACITY_CALL, EXPIRE_CALL, SHORTEN_CALL, STEP_DOWN_CALL};
 use crate::envelope::Envelope;
 use crate::executions::ExecutionResults;
-use crate::hooks::Wrapper;
 use crate::server::{Control, Host};
-use crate::{OnceOp, Seq, Service, SessionId};
+use crate::{Hosted, OnceOp, Seq, SessionId};
 use labrpc::{Instant, NodeId};
-use raft::Consensus;
+use raft::beyond::Extensions;
 use std::time::Duration;
 
 #[doc(hidden)]
-impl<S: Service, R: Consensus> Gateway<S, R> {
+impl<S: Hosted, R: Extensions> Gateway<S, R> {
     // ---- membership changes ------------------------------------------------------------------
 
     /// Lets the leader take the next step of a membership change. Repeat the call, with the same
@@ -75,7 +74,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     /// Returns the service, for changes on which no step depends. Recordings lack them.
     #[inline]
     pub fn unrecorded_service(&mut self) -> &mut S {
-        self.server.service_mut().inner_mut()
+        self.server.service_mut().service_mut()
     }
 
     /// Drops the entries that the snapshot covers, and begins a new snapshot if the other entries
@@ -207,7 +206,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         self.sessions[session].pending.as_ref().is_some_and(|pending| pending.requests() == 0)
     }
 
-    /// Proposes an [idempotent](Service::is_idempotent) operation without a session, if this server
+    /// Proposes an [idempotent](Hosted::is_idempotent) operation without a session, if this server
     /// can. The program sees in the state whether it is done.
     pub fn propose_own(&mut self, cx: &mut Cx<'_, S, R>, op: S::Op) {
         let op = OnceOp { session: SessionId::OWN, seq: Seq::default(), op };

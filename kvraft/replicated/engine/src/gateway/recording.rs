@@ -6,10 +6,10 @@ use crate::encodings::{
     CAPACITY_CALL, EXPIRE_CALL, SHORTEN_CALL, STALL_CALL, STEP_DOWN_CALL, TIME_CALL,
 };
 use crate::executions::ExecutionResults;
-use crate::{Config, Once, OnceOp, Service};
+use crate::{Config, Hosted, Once, OnceOp};
 use labgob::internal::decode_long_prefix;
-use raft::Consensus;
-use serde::de::DeserializeOwned;
+use raft::beyond::Extensions;
+use raft::beyond::Recordable;
 use serde::{Deserialize, Serialize};
 
 /// A call of a [`Gateway`]'s method, as it is stored in a recording.
@@ -29,7 +29,7 @@ pub enum GatewayCall<O> {
     PartRead,
 }
 
-impl<S: Service, R: Consensus + Serialize + DeserializeOwned> Gateway<S, R> {
+impl<S: Hosted, R: Extensions + Recordable> Gateway<S, R> {
     /// Returns what [`resume`](Gateway::resume) needs in addition to the disk. Returns `None`
     /// without [`Config::part_bytes`], while parts are saved, loaded or fetched, for a second after
     /// a slow answer, while a request is repeated, and while
@@ -61,7 +61,7 @@ impl<S: Service, R: Consensus + Serialize + DeserializeOwned> Gateway<S, R> {
     }
 }
 
-impl<S: Service, R: Consensus> Gateway<S, R> {
+impl<S: Hosted, R: Extensions> Gateway<S, R> {
     /// Appends the calls since the last time to `calls`, for [`repeat`](Gateway::repeat). The
     /// gateway records them only after this has been called once.
     pub fn take_calls(&mut self, calls: &mut Vec<u8>) {

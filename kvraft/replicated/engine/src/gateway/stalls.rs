@@ -4,9 +4,9 @@ use super::{Cx, Gateway, Session};
 use crate::encodings::STALL_CALL;
 use crate::envelope::Envelope;
 use crate::server::Wanted;
-use crate::{ClientId, Message, PartMessage, Seq, Service};
+use crate::{ClientId, Hosted, Message, PartMessage, Seq};
 use labrpc::{Instant, NodeId, Process};
-use raft::Consensus;
+use raft::beyond::Extensions;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) enum StallCall {
     Forget(ClientId, Seq),
 }
 
-impl<S: Service, R: Consensus> Gateway<S, R> {
+impl<S: Hosted, R: Extensions> Gateway<S, R> {
     pub(super) fn record_stall_call(&mut self, call: &StallCall) {
         if let Some(calls) = &mut self.calls {
             labgob::encode_into(&(STALL_CALL, call), calls);

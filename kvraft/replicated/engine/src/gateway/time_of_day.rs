@@ -3,9 +3,9 @@
 use super::{Cx, Gateway};
 use crate::encodings::TIME_CALL;
 use crate::envelope::Envelope;
-use crate::{OnceOp, Seq, Service, SessionId};
+use crate::{Hosted, OnceOp, Seq, SessionId};
 use labrpc::NodeId;
-use raft::Consensus;
+use raft::beyond::Extensions;
 use serde::{Deserialize, Serialize};
 
 /// A call in a recording. Add new variants at the end.
@@ -17,7 +17,7 @@ pub(super) enum TimeCall<O> {
 }
 
 #[doc(hidden)]
-impl<S: Service, R: Consensus> Gateway<S, R> {
+impl<S: Hosted, R: Extensions> Gateway<S, R> {
     /// Promises that the driver calls [`tell_time_of_day`](Self::tell_time_of_day) when the server
     /// [waits](crate::Server::waits_for_time_of_day) for that.
     #[inline]

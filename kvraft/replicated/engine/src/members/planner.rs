@@ -16,7 +16,8 @@ use super::{Changes, Report, Transfer};
 use crate::change::{AddedServer, ChangeRequest, RefusalReason, WaitReason, is_same_address};
 use crate::voters::Voters;
 use labrpc::{Instant, NodeId, Persister};
-use raft::{Change, Member, Members, Term};
+use raft::beyond::Member;
+use raft::{Change, Members, Term};
 use std::time::Duration;
 
 /// After a transfer that has failed, the leader serves for this many election timeouts.
@@ -57,7 +58,7 @@ pub struct Planner<'a> {
     pub disk: &'a dyn Persister,
     /// Whether the service's state is behind the committed log, or incomplete.
     pub is_loading: bool,
-    /// See [`Hooks::fixed_addresses`](crate::hooks::Hooks::fixed_addresses).
+    /// See [`Hosted::fixed_addresses`](crate::Hosted::fixed_addresses).
     pub fixed_addresses: Option<&'a [String]>,
     /// Returns whether a server is ready for the level of the log.
     pub is_ready: &'a dyn Fn(NodeId) -> bool,

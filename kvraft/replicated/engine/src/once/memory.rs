@@ -1,7 +1,7 @@
 //! The recent sessions and their results. The parent module has the rules.
 
 use super::SessionId;
-use crate::hooks::Identity;
+use crate::Identity;
 use crate::{ClientId, NoAnswer, Seq};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ const MAX_STATUS: usize = 3;
 /// less than a tenth of the limit to a snapshot.
 const BYTES_PER_KEPT: usize = 512;
 
-/// Is set in each [digest](crate::hooks::Hooks::identify), which stands in place of a number.
+/// Is set in each [digest](crate::Hosted::identify), which stands in place of a number.
 const IS_DIGEST: u64 = 1 << 63;
 
 /// What [`Once`](super::Once) remembers, and saves in snapshots.

@@ -1,10 +1,10 @@
 //! Tests the invariants of [`Requests`].
 
 use super::{Kept, Requests};
-use crate::Service;
+use crate::Hosted;
 use raft::{Index, Term};
 
-impl<S: Service> Requests<S> {
+impl<S: Hosted> Requests<S> {
     /// Panics if an invariant is violated. It looks at every request, so it is for simulations.
     pub fn check(&self, leading_term: Option<Term>, applied: Index, may_hold: bool) {
         assert!(

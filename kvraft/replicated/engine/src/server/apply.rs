@@ -5,27 +5,27 @@ use crate::long_entries::EntryReader;
 use crate::mark::Mark;
 use crate::message::Command;
 use crate::requests::Requests;
-use crate::{Answer, Lookup, Outcome, Request, Service};
+use crate::{Answer, Hosted, Lookup, Outcome, Request};
 use labrpc::Persister;
-use raft::{Applied, Consensus, Index, LogId};
+use raft::beyond::Extensions;
+use raft::{Applied, Index, LogId};
 use std::fmt;
 
 /// How many bytes of commands one step applies, where each command counts [`MIN_COST`] more. The
 /// next wake-up goes on. Without this limit, a server with a long log would handle no messages for
-/// half a second after its start. It holds only for this workspace's Raft: others may expect that
-/// all commands are taken at once.
+/// half a second after its start.
 const MAX_APPLIED: usize = 1 << 20;
 
 /// What an empty command costs, in bytes that could be applied in the same time.
 const MIN_COST: usize = 256;
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns the cost of what it has applied, in the unit of [`MAX_APPLIED`].
     pub(super) fn apply_committed(&mut self, cx: &mut Cx<'_, S, R>) -> usize {
         let mut cost = 0;
         self.apply_at = None;
         while !self.parts.is_loading() && !self.leaves_entries_to_driver() {
-            if cost >= MAX_APPLIED && R::SHOWS_SNAPSHOTS {
+            if cost >= MAX_APPLIED {
                 self.apply_at = Some(cx.now);
                 break;
             }
@@ -240,15 +240,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
         match self.apply_to_service(&op) {
             Outcome::Done(reply) => {
-                if is_write {
-                    match self.service.sessions(&op) {
-                        Some(sessions) => sessions.remember(client, seq, reply.clone()),
-                        None => assert!(
-                            S::is_idempotent(&op),
-                            "{op:?} was done without a session, so a retry would repeat it: \
-                             return its sessions, or declare it idempotent"
-                        ),
-                    }
+                if is_write && let Some(sessions) = self.service.sessions(&op) {
+                    sessions.remember(client, seq, reply.clone());
                 }
                 Some(Answer::Done(reply))
             }

@@ -9,9 +9,10 @@
 
 use super::{Cx, Server};
 use crate::envelope::Envelope;
-use crate::{Message, Service};
+use crate::{Hosted, Message};
 use labrpc::Instant;
-use raft::{Consensus, Index};
+use raft::Index;
+use raft::beyond::Extensions;
 use std::time::Duration;
 
 /// For how long a server counts as busy after it has said so.
@@ -40,7 +41,7 @@ impl Busy {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns whether the next steps depend on earlier long work.
     pub(super) fn remembers_busy(&self) -> bool {
         self.busy.seen_at.is_some()

@@ -3,10 +3,10 @@
 use super::{Cx, Server};
 use crate::envelope::Envelope;
 use crate::voters::is_recent;
-use crate::{Message, Service, window};
+use crate::{Hosted, Message, window};
 use labrpc::{Instant, NodeId, times};
 use litemap::LiteMap;
-use raft::Consensus;
+use raft::beyond::Extensions;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ impl Capacities {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Measures the disk if that is due. Returns its capacity if it is small, or was last time.
     #[inline]
     pub(crate) fn maybe_measure(&mut self, cx: &Cx<'_, S, R>) -> Option<u64> {
@@ -97,7 +97,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if self.room.capacities.is_empty() {
             return false;
         }
-        let Some(piece_bytes) = (S::HOOKS.piece_bytes)(&self.service) else { return false };
+        let Some(piece_bytes) = self.service.piece_bytes() else { return false };
         let bytes = labgob::encoded_len(op);
         bytes > window::MIN_PIECES * piece_bytes && bytes as u64 > self.max_command(now)
     }

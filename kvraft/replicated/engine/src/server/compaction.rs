@@ -1,14 +1,15 @@
 //! Decides when a snapshot replaces the log.
 
 use super::{Cx, Server};
-use crate::Service;
+use crate::Hosted;
 use crate::mark::Mark;
-use raft::{Consensus, Index};
+use raft::Index;
+use raft::beyond::Extensions;
 
 /// On a full disk, the size limit of the log is divided by this.
 const SHORTER_WHEN_FULL: usize = 16;
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// See [`Gateway::shorten_log`](crate::Gateway::shorten_log).
     pub(crate) fn shorten_log(&mut self, cx: &mut Cx<'_, S, R>) {
         if self.parts.is_idle() && !self.has_stopped() {
@@ -37,7 +38,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Returns the last entry that may have changed the state, and so may have deleted something.
-    /// A tick counts only if it has changed the [size](Service::state_bytes) of the state.
+    /// A tick counts only if it has changed the [size](Hosted::state_bytes) of the state.
     #[doc(hidden)]
     #[inline]
     pub fn last_change(&self) -> Index {

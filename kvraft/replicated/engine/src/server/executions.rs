@@ -2,14 +2,14 @@
 
 use super::{Cx, Server};
 use crate::executions::ExecutionResults;
-use crate::{Answer, Once, Service};
-use raft::Consensus;
+use crate::{Answer, Hosted, Once};
+use raft::beyond::Extensions;
 use std::collections::BTreeSet;
 
 /// Entries with this [cost](Server::apply_committed) are worth an announcement of their commit.
 const COSTLY: usize = 16 << 10;
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Tells the followers of a commit that their clients may wait for.
     ///
     /// While writes wait, their entries will carry the commit index. But followers apply before
@@ -38,7 +38,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 }
 
-impl<S: Service, R: Consensus> Server<Once<S>, R> {
+impl<S: Hosted, R: Extensions> Server<Once<S>, R> {
     /// Returns the writes of the next execution. [`Once`] must not skip any of their entries.
     pub(super) fn writes_to_run(&self) -> Vec<&S::Op> {
         let mut writes = Vec::new();
@@ -119,7 +119,7 @@ impl<S: Service, R: Consensus> Server<Once<S>, R> {
             match results.next().expect("a result is left") {
                 Err(why) => self.refuse_after_run(cx, &write, Ok(why)),
                 Ok(effects) => {
-                    let refusal = (S::HOOKS.abandoned)(&write.request.op.op, &effects).map(Ok);
+                    let refusal = S::abandoned(&write.request.op.op, &effects).map(Ok);
                     write.request.op.op = effects;
                     // The later results build on this one. Without it, their writes must run again.
                     if !self.propose_effects(cx, write, refusal) {

@@ -4,15 +4,16 @@ use super::Server;
 use super::parts::LOG_PER_STATE;
 use crate::change::WaitReason;
 use crate::executions::Execution;
-use crate::{Once, Service};
+use crate::{Hosted, Once};
 use labrpc::{Instant, NodeId, Persister};
-use raft::{Consensus, Index, Members};
+use raft::beyond::Extensions;
+use raft::{Index, Members};
 
 /// On a server with few writes, the size limit of the log is divided by this.
 const SHORTER_WHEN_QUIET: usize = 16;
 
 #[doc(hidden)]
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns the latest membership, or `None` if it has never changed.
     pub fn members(&self) -> Option<&Members> {
         self.changes.list()
@@ -137,7 +138,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
 }
 
 #[doc(hidden)]
-impl<S: Service, R: Consensus> Server<Once<S>, R> {
+impl<S: Hosted, R: Extensions> Server<Once<S>, R> {
     /// Returns the operations that can run now. Their results must reach
     /// [`finish_execution`](crate::Gateway::finish_execution) before the next message or
     /// wake-up.

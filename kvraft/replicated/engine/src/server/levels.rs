@@ -1,13 +1,14 @@
 //! Where a server consults its [`Levels`](crate::levels), which has the rules.
 
 use super::{Cx, Host, Message, Server};
-use crate::Service;
+use crate::Hosted;
 use crate::levels::{Local, Notice};
 use crate::mark::Mark;
 use labrpc::{Instant, NodeId, Persister};
-use raft::{Consensus, Index};
+use raft::Index;
+use raft::beyond::Extensions;
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     #[inline]
     pub(super) fn local(&self) -> Local {
         Local {
@@ -106,9 +107,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
             return;
         }
         let local = self.local();
-        for (to, message) in self.outbox.drain(..) {
+        for (to, mut message) in self.outbox.drain(..) {
             let is_unready = has_led && !self.levels.check_receiver(cx, local, to);
-            if is_unready && R::may_have_entries(&message) {
+            if is_unready && R::open(&mut message).is_some_and(|it| has_entries(it)) {
                 cx.note("holds back entries", format_args!("{to} isn't ready for their level"));
             } else {
                 cx.send(to, Message::Raft(message));
@@ -117,9 +118,17 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Returns a running server that gets no entries from this leader, because its program lacks a
-    /// [level](Service::level) or it can't mark its disk.
+    /// [level](Hosted::level) or it can't mark its disk.
     pub fn outdated(&self) -> Option<NodeId> {
         self.leading_term?;
         self.levels.outdated()
+    }
+}
+
+fn has_entries(message: &raft::Message) -> bool {
+    match message {
+        raft::Message::AppendEntries(append) => !append.entries.is_empty(),
+        raft::Message::InstallSnapshot(_) => true,
+        _ => false,
     }
 }

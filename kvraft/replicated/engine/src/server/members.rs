@@ -4,9 +4,10 @@
 use super::{CommandRef, Cx, Manifest, Server};
 use crate::change::{ChangeOutcome, ChangeRequest, WaitReason};
 use crate::members::{Decision, Planner, Report, Step, added_servers};
-use crate::{Message, PartMessage, Service};
+use crate::{Hosted, Message, PartMessage};
 use labrpc::{Context, Instant, NodeId};
-use raft::{Consensus, Index, LogId, Members, Term};
+use raft::beyond::Extensions;
+use raft::{Index, LogId, Members, Term};
 use serde::{Deserialize, Serialize};
 
 /// A message about the membership. Later messages use the envelope of [`crate::encodings`].
@@ -35,7 +36,7 @@ impl Control {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     // ---- every server ------------------------------------------------------------------------
 
     /// Lets only the present voters count for full disks and levels.
@@ -202,7 +203,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             voters: self.room.voters(self.leading_since, cx.now),
             disk: &*cx.disk,
             is_loading: self.is_loading_or_applying(),
-            fixed_addresses: (S::HOOKS.fixed_addresses)(&self.service),
+            fixed_addresses: self.service.fixed_addresses(),
             is_ready: &|server| self.levels.may_get_data(local, server),
             keeping_up: &mut || self.raft.keeping_up(cx.now),
         })

@@ -5,8 +5,10 @@ use super::parts::{Joiner, Retention};
 use super::{Changes, Cx, Host, Levels, Server, Ticks, Unapplied};
 use crate::checks::TrialLoad;
 use crate::encodings::NO_NUMBER;
-use crate::{Config, Service};
-use raft::{Consensus, Index};
+use crate::{Config, Hosted};
+use raft::Index;
+use raft::beyond::Extensions;
+use raft::beyond::Recordable;
 use serde::{Deserialize, Serialize};
 use std::mem;
 use std::ops::{Deref, DerefMut};
@@ -59,7 +61,7 @@ impl<T> DerefMut for Skipped<T> {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions + Recordable> Server<S, R> {
     /// Returns whether the server can be recreated from its memory and its disk. False if the disk
     /// may lack some of the service's state: without [`Config::part_bytes`], and while parts are
     /// saved, loaded or fetched. Also false while the leader keeps requests, and during long

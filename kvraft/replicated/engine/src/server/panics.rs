@@ -1,14 +1,14 @@
 //! Calls the service, and logs the operation if it panics.
 
 use super::{Cx, Host, Server};
-use crate::{Outcome, Service};
-use raft::Consensus;
+use crate::{Hosted, Outcome};
+use raft::beyond::Extensions;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// Users filter their logs by the path under which they know this package.
 const LOG_TARGET: &str = "kvraft::rsm::server::panics";
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Applies a read that is not in the log. If the service panics, a server with a gateway goes
     /// on: the client gets no answer, and nothing has changed.
     pub(super) fn read(&mut self, cx: &mut Cx<'_, S, R>, op: &S::Op) -> Option<Outcome<S::Reply>> {

@@ -38,14 +38,15 @@ pub(crate) use pieces::{Joiner, Pieces};
 pub(super) use retention::Retention;
 
 use super::{Cx, Server};
-use crate::Service;
+use crate::Hosted;
 use crate::mark::Mark;
 use catch_up::Tracker;
 use fetching::Fetch;
 use labgob::Bytes;
 use labrpc::times;
 use labrpc::{Instant, NodeId, Persister};
-use raft::{Consensus, Index, LogId, Term};
+use raft::beyond::Extensions;
+use raft::{Index, LogId, Term};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -78,8 +79,8 @@ const TURNS: usize = 4;
 /// manifest in place of the service's state.
 ///
 /// ```
-/// use kvraft::rsm::{Manifest, Once, Service};
-/// use kvraft::store::Store;
+/// use kvraft_engine::{Hosted, Manifest, Once};
+/// use kvraft_store::Store;
 /// use labrpc::{Disk, Persister};
 /// use raft::Index;
 ///
@@ -112,7 +113,7 @@ impl Manifest {
 /// A message between two servers about the parts of a snapshot.
 ///
 /// ```
-/// use kvraft::rsm::PartMessage;
+/// use kvraft_engine::PartMessage;
 /// let request = PartMessage::Fetch { set: 7, number: 0 };
 /// assert_ne!(request, PartMessage::Part { set: 7, number: 0, part: None });
 /// ```
@@ -164,7 +165,7 @@ pub(super) struct Parts {
     asked_at: Option<Instant>,
     /// Decides at which of the [`TURNS`] sizes of the log this server saves its state.
     turn: usize,
-    /// The largest [size](Service::state_bytes) of the state since it was last saved or loaded.
+    /// The largest [size](Hosted::state_bytes) of the state since it was last saved or loaded.
     /// Recordings lack it, so no step may depend on it.
     #[serde(skip)]
     pub largest_state: usize,
@@ -259,7 +260,7 @@ impl Parts {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Does the next piece of work, if it is due.
     pub(super) fn work_on_parts(&mut self, cx: &mut Cx<'_, S, R>) {
         if cx.now < self.parts.next_at {
@@ -320,7 +321,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.keep_current_and(cx, None);
         let (set, mut pieces) = (cx.rng.next_u64(), Pieces::default());
         let mut part = Vec::new();
-        let level = (S::HOOKS.state_level)(&mut self.service).map_or(self.levels.used(), |it| *it);
+        let level = self.service.state_level().map_or(self.levels.used(), |it| *it);
         Mark::STATE.write(level, &mut part);
         let mut first = self.service.first_part();
         (self.bytes_since_snapshot, self.ticks.idle_bytes) = (0, 0);

@@ -7,16 +7,17 @@ use crate::mark::Mark;
 use crate::message::CommandRef;
 use crate::requests::{Kept, Proposal, Stage};
 use crate::waiting::{WaitingClient, WaitsFor};
-use crate::{Answer, Reads, Request, Service, window};
+use crate::{Answer, Hosted, Reads, Request, window};
 use labrpc::Instant;
-use raft::{Consensus, Index, LogId, NotLeader};
+use raft::beyond::Extensions;
+use raft::{Index, LogId, NotLeader};
 use std::time::Duration;
 
 /// How long effects wait until the servers are ready for their level. All writes wait meanwhile. A
 /// server that has just died holds up a level for 3.5 seconds.
 const LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     // ---- one entry ---------------------------------------------------------------------------
 
     /// Proposes an operation on behalf of the service itself, not of a client. The operation has no
@@ -39,10 +40,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
         id
     }
 
-    /// Lets the service add this leader's clock reading to an operation; see [`Service::stamp`].
+    /// Lets the service add this leader's clock reading to an operation; see [`Hosted::stamp`].
     pub(super) fn stamp(&self, now: Instant, op: &mut S::Op) {
         if let Some(stamp) = self.present_stamp(now) {
-            (S::HOOKS.stamp)(&self.service, op, stamp);
+            self.service.stamp(op, stamp);
         }
     }
 
@@ -105,9 +106,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
     ) -> Option<Index> {
         assert!(!self.requests.has_proposal(), "{:?} overtakes a proposal", kept.request.client);
         let earlier = if self.unapplied.bytes > 0 { self.unapplied.growth } else { 0 };
-        let growth = (S::HOOKS.growth)(&self.service, &kept.request.op);
+        let growth = self.service.growth(&kept.request.op);
         self.unapplied.growth = earlier.saturating_add(growth);
-        let is_large = (S::HOOKS.may_span_entries)(&kept.request.op);
+        let is_large = S::may_span_entries(&kept.request.op);
         if is_large && let Some(cutter) = self.cut_if_long(cx, &kept.request) {
             let (kept, _) = kept.with_op(());
             self.requests.set_proposal(Proposal { kept, stage: Stage::Pieces(cutter), refusal });
@@ -224,7 +225,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns `None` if one entry can take the request, or if it can't be proposed.
     #[cold]
     fn cut_if_long(&mut self, cx: &mut Cx<'_, S, R>, request: &Request<S::Op>) -> Option<Cutter> {
-        let (piece_bytes, level) = ((S::HOOKS.piece_bytes)(&self.service)?, S::needs(&request.op));
+        let (piece_bytes, level) = (self.service.piece_bytes()?, S::needs(&request.op));
         if !self.is_still_leader() || !self.may_propose(cx, level) {
             return None;
         }
@@ -305,7 +306,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     #[inline]
     pub(super) fn window(&self) -> usize {
-        let piece_bytes = (S::HOOKS.piece_bytes)(&self.service);
+        let piece_bytes = self.service.piece_bytes();
         piece_bytes.map_or(usize::MAX, |bytes| window::size(self.config.max_raft_state, bytes))
     }
 
@@ -332,7 +333,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// 3. Each finds the state empty, and is accepted.
     #[inline]
     fn may_be_filling(&self) -> bool {
-        self.unapplied.bytes > 0 && (S::HOOKS.would_fill)(&self.service, self.unapplied.growth)
+        self.unapplied.bytes > 0 && self.service.would_fill(self.unapplied.growth)
     }
 
     /// Lets a window of held requests follow the effects of an execution, even if more writes wait.

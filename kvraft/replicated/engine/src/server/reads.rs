@@ -4,15 +4,16 @@ use super::requests::send_reply;
 use super::{Cx, Server};
 use crate::requests::Kept;
 use crate::waiting::{WaitingClient, WaitsFor};
-use crate::{Answer, Outcome, Service};
-use raft::{Consensus, Index, NotLeader};
+use crate::{Answer, Hosted, Outcome};
+use raft::beyond::Extensions;
+use raft::{Index, NotLeader};
 
 /// How many bytes of answers to reads one step makes. The next wake-up goes on. A leader that
 /// answers a hundred reads of long values at once sends no heartbeats for so long that it is
 /// deposed.
 const MAX_READ: usize = 16 << 20;
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Serves each confirmed read as soon as its read index has been applied. Returns whether it
     /// has proposed a read, because that must not see what has expired.
     pub(super) fn serve_reads(&mut self, cx: &mut Cx<'_, S, R>) -> bool {

@@ -1,16 +1,15 @@
 //! Takes the requests of clients, and replies to them.
 
 use super::{Cx, Host, RollCall, Server};
+use crate::Situation;
 use crate::checks::check_value;
 use crate::executions::Executions;
-use crate::hooks::Situation;
 use crate::requests::{Arrival, Kept};
 use crate::waiting::{WaitingClient, WaitingClients, WaitsFor};
-use crate::{
-    Answer, ClientId, ClientMessage, Lookup, Message, Reads, Reply, Request, Seq, Service,
-};
+use crate::{Answer, ClientId, ClientMessage, Hosted, Lookup, Message, Reads, Reply, Request, Seq};
 use labrpc::{Instant, NodeId};
-use raft::{Consensus, LogId, NotLeader};
+use raft::beyond::Extensions;
+use raft::{LogId, NotLeader};
 
 /// Whether a request may still have to be [held](crate::requests::Requests).
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -19,7 +18,7 @@ pub(super) enum Entrance {
     WasHeld,
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     pub(super) fn on_request(
         &mut self,
         cx: &mut Cx<'_, S, R>,
@@ -35,7 +34,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             }
             Arrival::Refused(why) => return Self::answer(cx, &kept, Answer::Refused(why)),
         }
-        let ask = (S::HOOKS.asks_for_turn)(&kept.request.op);
+        let ask = S::asks_for_turn(&kept.request.op);
         if (ask.is_some() || self.requests.has_turns()) && self.leading_term.is_some() {
             if let Some(kept) = self.requests.pass_turns(kept, ask) {
                 self.take_request(cx, kept, Entrance::Arrives);
@@ -164,7 +163,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         {
             // The gateway would send a long request again and again until the level is ready. Its
             // execution refuses it instead, or its effects wait.
-            let is_ready = (S::HOOKS.may_span_entries)(op) || self.may_propose(cx, level);
+            let is_ready = S::may_span_entries(op) || self.may_propose(cx, level);
             if self.is_transferring(cx.now) || !is_ready {
                 return self.decline(cx, &kept, NotLeader { leader: None });
             }
@@ -173,7 +172,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if entrance == Entrance::Arrives && self.must_hold() {
             return self.requests.hold(kept);
         }
-        let may_be_abandoned = (S::HOOKS.may_span_entries)(op);
+        let may_be_abandoned = S::may_span_entries(op);
         let refusal = if may_be_abandoned { self.service.without_room(op) } else { None };
         self.tick_before_operation(cx);
         self.stamp(cx.now, &mut kept.request.op);
@@ -183,13 +182,13 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns whether a confirmed read needs an execution.
     #[inline]
     pub(super) fn is_read_to_run(&self, op: &S::Op) -> bool {
-        (S::HOOKS.execution_level)(&self.service, op, self.situation(true)).is_some()
+        self.service.execution_level(op, self.situation(true)).is_some()
     }
 
     /// Returns the level that a write is known to need, if it needs an execution.
     #[inline]
     fn level_of_write_to_run(&self, op: &S::Op) -> Option<u16> {
-        let level = (S::HOOKS.execution_level)(&self.service, op, self.situation(false))?;
+        let level = self.service.execution_level(op, self.situation(false))?;
         (!S::is_read(op)).then_some(level)
     }
 
@@ -277,7 +276,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 }
 
-pub(super) fn send_reply<S: Service, R: Consensus>(
+pub(super) fn send_reply<S: Hosted, R: Extensions>(
     cx: &mut Cx<'_, S, R>,
     node: NodeId,
     client: ClientId,
@@ -286,7 +285,7 @@ pub(super) fn send_reply<S: Service, R: Consensus>(
 ) {
     // The other server would close the connection.
     if node != cx.me
-        && let Some(instead) = (S::HOOKS.undecodable_reply)()
+        && let Some(instead) = S::undecodable_reply()
         && let Err(why) = check_value(&answer)
     {
         log::error!(

@@ -17,9 +17,10 @@
 use super::{Cx, Server};
 use crate::envelope::Envelope;
 use crate::requests::Kept;
-use crate::{ClientId, Message, Seq, Service};
+use crate::{ClientId, Hosted, Message, Seq};
 use labrpc::{Instant, NodeId};
-use raft::{Consensus, NotLeader};
+use raft::NotLeader;
+use raft::beyond::Extensions;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -127,7 +128,7 @@ impl RollCall {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Lets requests wait for a roll call at this time, if this server leads.
     pub(crate) fn begin_recovery(&mut self, ask_at: Instant) {
         if self.leading_term.is_some() {

@@ -5,7 +5,7 @@
 //!   server that [can't vote yet](Server::may_vote) also says that it has no room. Silent servers
 //!   count as full.
 //! - While a majority has no room, the leader refuses writes that need space
-//!   ([`Service::without_room`]). Everything else goes on, and uses the disks' reserve.
+//!   ([`Hosted::without_room`]). Everything else goes on, and uses the disks' reserve.
 //! - If only a minority has no room, writes go on. A leader of that minority makes way for a server
 //!   with room: it declines new requests, and finishes those that Raft has. Then it sends no
 //!   heartbeats, until another server leads.
@@ -15,11 +15,11 @@
 use super::capacity::Capacities;
 use super::{Cx, Server};
 use crate::voters::{Voters, is_recent};
-use crate::{Message, Service};
+use crate::{Hosted, Message};
 use labrpc::times;
 use labrpc::{Instant, NodeId, Persister};
 use litemap::LiteMap;
-use raft::Consensus;
+use raft::beyond::Extensions;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -139,7 +139,7 @@ impl Room {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns whether there is room for writes, as far as this leader knows.
     pub(super) fn has_room(&self, now: Instant, disk: &dyn Persister) -> bool {
         self.disks_have_room(now, disk) && !self.is_behind(disk)

@@ -1,11 +1,12 @@
 //! What a server shows of its state.
 
 use super::Server;
-use crate::Service;
+use crate::Hosted;
 use labrpc::NodeId;
-use raft::{Consensus, Index, Term};
+use raft::beyond::Extensions;
+use raft::{Index, Term};
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns the service in its present state.
     pub fn service(&self) -> &S {
         &self.service
@@ -39,7 +40,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.raft.view().is_none_or(raft::View::may_vote)
     }
 
-    /// Returns the [level](Service::level) that programs need for the disk of this server. It is
+    /// Returns the [level](Hosted::level) that programs need for the disk of this server. It is
     /// above 0 before the first operation of that level is in the log.
     pub fn disk_level(&self) -> u16 {
         self.levels.disk()
@@ -87,7 +88,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Returns why the service couldn't load its latest snapshot. The server has kept the log
-    /// instead: see [`Service::checks_encoding`].
+    /// instead: see [`Hosted::checks_encoding`].
     pub fn snapshot_error(&self) -> Option<&str> {
         self.trial.error.as_deref()
     }

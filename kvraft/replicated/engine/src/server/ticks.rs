@@ -8,10 +8,11 @@
 use super::time_of_day::TimeWait;
 use super::{CommandRef, Cx, Host, Server};
 use crate::requests::Kept;
-use crate::{Request, Service, Stamp};
+use crate::{Hosted, Request, Stamp};
 use labrpc::Instant;
 use labrpc::times;
-use raft::{Consensus, Index};
+use raft::Index;
+use raft::beyond::Extensions;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -43,7 +44,7 @@ pub struct Ticks {
     pub wait: TimeWait,
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns the reading of this leader's clock, or `None` if this server doesn't lead.
     pub(super) fn present_stamp(&self, now: Instant) -> Option<Stamp> {
         self.leading_term.map(|term| Stamp::new(term, now.since(self.leading_since)))

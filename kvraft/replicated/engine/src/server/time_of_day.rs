@@ -12,9 +12,10 @@
 //! unless it has used only level 0, at which nothing expires.
 
 use super::{CommandRef, Cx, Server};
-use crate::{Service, Stamp};
+use crate::{Hosted, Stamp};
 use labrpc::Instant;
-use raft::{Consensus, Index};
+use raft::Index;
+use raft::beyond::Extensions;
 
 /// Whether requests wait for the time of day.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,10 +37,10 @@ impl TimeWait {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Holds the requests of a leader, if the state may have a time of day that is outdated.
     pub(crate) fn doubt_time_of_day(&mut self) {
-        let may_have_one = S::HOOKS.time_of_day_level.is_some_and(|it| self.levels.disk() >= it);
+        let may_have_one = S::TIME_OF_DAY_LEVEL.is_some_and(|it| self.levels.disk() >= it);
         let must_wait = may_have_one && self.leading_term.is_some();
         self.ticks.wait = if must_wait { TimeWait::ForDriver } else { TimeWait::None };
     }
@@ -52,8 +53,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             // The driver of a user's own service knows no time of day.
             TimeWait::ForDriver if self.host.is_paced() => true,
             TimeWait::ForDriver => {
-                self.applied >= self.ticks.last
-                    && Some(self.levels.used()) < S::HOOKS.time_of_day_level
+                self.applied >= self.ticks.last && Some(self.levels.used()) < S::TIME_OF_DAY_LEVEL
             }
             TimeWait::ForEntry(index) => self.applied >= index,
         };
@@ -66,12 +66,12 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// before it. Otherwise an outage right after its reply would extend its deadline.
     #[inline]
     pub(super) fn needs_first_time(&mut self, cx: &mut Cx<'_, S, R>, op: &S::Op) -> bool {
-        let Some(level) = S::HOOKS.time_of_day_level else { return false };
+        let Some(level) = S::TIME_OF_DAY_LEVEL else { return false };
         if self.levels.used() > 0 || !self.ticks.has_driver || S::needs(op) == 0 {
             return false;
         }
         // The gateway would send a long request again and again.
-        let may_repeat = !S::is_read(op) && !(S::HOOKS.may_span_entries)(op);
+        let may_repeat = !S::is_read(op) && !S::may_span_entries(op);
         if !may_repeat || self.leading_term.is_none() || self.common_level(cx.now) < level {
             self.ticks.wait = TimeWait::None;
             return false;
@@ -105,7 +105,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
 }
 
 #[doc(hidden)]
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns whether clients wait until the driver proposes the time of day.
     #[inline]
     pub fn waits_for_time_of_day(&self) -> bool {
@@ -114,7 +114,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Returns whether the log of this leader should have the time of day.
     pub fn logs_time_of_day(&self, now: Instant) -> bool {
-        let is_known = Some(self.common_level(now)) >= S::HOOKS.time_of_day_level;
+        let is_known = Some(self.common_level(now)) >= S::TIME_OF_DAY_LEVEL;
         self.ticks.wait == TimeWait::ForDriver
             || is_known && (self.levels.used() > 0 || self.ticks.wait == TimeWait::FirstWrite)
     }

@@ -4,15 +4,15 @@ use super::{Client, GatewayFrontend};
 use crate::calls::Callable;
 use crate::dispatch::{Cx, Dispatch};
 use crate::protocol::{Protocol, Server};
-use kvraft_resp::ErrorReply;
-use kvraft_rsm::{NoAnswer, Service};
+use crate::resp::ErrorReply;
+use kvraft_engine::{Hosted, NoAnswer};
 use labrpc::Instant;
 use raft::Consensus;
 use runtime::internal::{Admission, Extension, Hangup};
 use runtime::{Frontend, Output, Phase, Status};
 use std::net::SocketAddr;
 
-impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for GatewayFrontend<C, D> {
+impl<S: Hosted, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for GatewayFrontend<C, D> {
     fn open(&mut self, client: usize) {
         if client >= self.clients.len() {
             self.clients.resize_with(client + 1, || None);

@@ -24,7 +24,7 @@
 use super::{Client, GatewayFrontend};
 use crate::dispatch::Dispatch;
 use crate::protocol::{Protocol, Server};
-use kvraft_rsm::{NoAnswer, Service};
+use kvraft_engine::{Hosted, NoAnswer};
 use labrpc::Instant;
 use runtime::internal::{Hangup, MIN_STALL, Stall, log_target};
 use std::collections::BTreeSet;
@@ -113,11 +113,7 @@ impl Watch {
 
     /// Returns whether to read from the client.
     #[cold]
-    pub fn wants_input<S: Service, C: Protocol<S>>(
-        &self,
-        connection: &C,
-        all: &Departures,
-    ) -> bool {
+    pub fn wants_input<S: Hosted, C: Protocol<S>>(&self, connection: &C, all: &Departures) -> bool {
         if self.state == State::InTime {
             return connection.wants_input();
         }
@@ -136,7 +132,7 @@ impl Watch {
 
     /// Gives a result to the connection, and returns how many requests it answers.
     #[cold]
-    pub fn finish<S: Service>(
+    pub fn finish<S: Hosted>(
         &mut self,
         connection: &mut impl Protocol<S>,
         result: Result<S::Reply, NoAnswer>,
@@ -199,12 +195,8 @@ impl<C, D> GatewayFrontend<C, D> {
     }
 
     /// Takes all input for late, because the server can't know when in the stall it has come.
-    pub(super) fn recover<S: Service>(
-        &mut self,
-        server: &mut Server<S>,
-        now: Instant,
-        stall: &Stall,
-    ) where
+    pub(super) fn recover<S: Hosted>(&mut self, server: &mut Server<S>, now: Instant, stall: &Stall)
+    where
         D: Dispatch<S>,
     {
         for client in &stall.full {
@@ -234,7 +226,7 @@ impl<C, D> GatewayFrontend<C, D> {
 
     /// Applies the rule to the watched clients.
     #[cold]
-    pub(super) fn look_for_departures<S: Service>(&mut self, server: &mut Server<S>, now: Instant)
+    pub(super) fn look_for_departures<S: Hosted>(&mut self, server: &mut Server<S>, now: Instant)
     where
         C: Protocol<S>,
         D: Dispatch<S>,

@@ -4,7 +4,7 @@ use super::{Client, GatewayFrontend};
 use crate::dispatch::{Dispatch, Work};
 use crate::links::Links;
 use crate::protocol::{Protocol, Server, ServerMessage};
-use kvraft_rsm::Service;
+use kvraft_engine::Hosted;
 use labrpc::{Instant, NodeId};
 use runtime::internal::{
     Admission, AdmissionControl, Extension, Hangup, Meanwhile, Membership, Occupancy, Reserve,
@@ -12,9 +12,9 @@ use runtime::internal::{
 };
 use std::net::SocketAddr;
 
-impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {}
+impl<S: Hosted, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {}
 
-impl<S: Service, C: Protocol<S>, D: Dispatch<S>> AdmissionControl<Server<S>>
+impl<S: Hosted, C: Protocol<S>, D: Dispatch<S>> AdmissionControl<Server<S>>
     for GatewayFrontend<C, D>
 {
     fn set_local_address(&mut self, client: usize, address: SocketAddr) {
@@ -62,7 +62,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> AdmissionControl<Server<S>>
     }
 }
 
-impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Stalls<Server<S>> for GatewayFrontend<C, D> {
+impl<S: Hosted, C: Protocol<S>, D: Dispatch<S>> Stalls<Server<S>> for GatewayFrontend<C, D> {
     fn work(&mut self, server: &Server<S>, work: Work<'_>, node: &mut dyn Meanwhile) -> bool {
         let began = work.now;
         let has_worked = self.work_and_serve(server, work, node);
@@ -104,7 +104,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Stalls<Server<S>> for GatewayFr
     }
 }
 
-impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Membership<Server<S>> for GatewayFrontend<C, D> {
+impl<S: Hosted, C: Protocol<S>, D: Dispatch<S>> Membership<Server<S>> for GatewayFrontend<C, D> {
     fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
         let (latest, committed) = (server.server().members(), server.server().committed_members());
         self.members.update(latest, committed, &self.figures.servers)
@@ -122,7 +122,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Membership<Server<S>> for Gatew
 
 /// Returns whether clients that have logged in take all places. Strangers must not fail the health
 /// check, or a load balancer would disconnect all others.
-pub(super) fn is_full<S: Service, C: Protocol<S>>(
+pub(super) fn is_full<S: Hosted, C: Protocol<S>>(
     clients: &[Option<Client<C>>],
     occupancy: Occupancy,
 ) -> bool {

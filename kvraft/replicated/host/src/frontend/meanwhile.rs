@@ -4,7 +4,7 @@ use super::{Client, GatewayFrontend};
 use crate::dispatch::{Dispatch, Work};
 use crate::protocol::{Protocol, Server};
 use crate::view::ClusterView;
-use kvraft_rsm::Service;
+use kvraft_engine::Hosted;
 use runtime::internal::{Admission, BusyFrontend, Meanwhile};
 use std::marker::PhantomData;
 use std::mem;
@@ -14,7 +14,7 @@ use std::ops::ControlFlow;
 impl<C, D> GatewayFrontend<C, D> {
     /// Lets the dispatch work. Returns whether it had anything to do.
     #[inline]
-    pub(super) fn work_and_serve<S: Service>(
+    pub(super) fn work_and_serve<S: Hosted>(
         &mut self,
         server: &Server<S>,
         work: Work<'_>,
@@ -46,7 +46,7 @@ struct Waiting<'a, S, C> {
     service: PhantomData<S>,
 }
 
-impl<S: Service, C: Protocol<S>> BusyFrontend for Waiting<'_, S, C> {
+impl<S: Hosted, C: Protocol<S>> BusyFrontend for Waiting<'_, S, C> {
     fn count_clients(&self) -> usize {
         self.clients.iter().flatten().count()
     }

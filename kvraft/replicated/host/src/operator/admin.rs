@@ -17,7 +17,7 @@ use crate::addresses::{client_name, find_here, need_same_port, server_name};
 use crate::data_dir::JOURNAL;
 use crate::members::Description;
 use crate::view::Member;
-use kvraft_rsm::internal::{RefusalReason, WaitReason, is_same_address};
+use kvraft_engine::{RefusalReason, WaitReason, is_same_address};
 use runtime::Journal;
 use runtime::internal::{Identity, try_fill_new_folder};
 use std::net::SocketAddr;

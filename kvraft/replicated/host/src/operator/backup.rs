@@ -9,8 +9,7 @@ use super::error::{BackupError, RestoreError, system_error};
 use crate::data_dir::JOURNAL;
 use crate::ignored::BACKUP_START;
 use crc32fast::Hasher;
-use kvraft_rsm::internal::OfflineState;
-use kvraft_rsm::{Restore, Service, level_of_state};
+use kvraft_engine::{Hosted, OfflineState, Restore, level_of_state};
 use labrpc::{Persister, private_file};
 use raft::Index;
 use runtime::internal::{FolderState, try_fill_new_folder, wait_for_parts};
@@ -184,7 +183,7 @@ impl BackupReader {
 
 /// Loads the backup that begins at `start` in a file, as a restored server would. `service` must be
 /// in its initial state.
-pub fn load_backup<S: Service>(
+pub fn load_backup<S: Hosted>(
     file: &Path,
     start: u64,
     service: S,
@@ -282,7 +281,7 @@ pub fn cannot_restore(file: &Path) -> impl Fn(String) -> String {
 
 /// Prepares the empty or missing data directory of a server of a new cluster from a backup.
 /// `service` must be in its initial state.
-pub fn restore_folder<S: Service>(
+pub fn restore_folder<S: Hosted>(
     file: &Path,
     folder: &Path,
     service: S,
@@ -306,7 +305,7 @@ pub fn is_restored(file: &Path, start: u64, folder: &Path) -> Result<bool, Resto
 }
 
 /// Fills a data directory from the backup that begins at `start` in a file.
-pub fn fill_folder<S: Service>(
+pub fn fill_folder<S: Hosted>(
     file: &Path,
     start: u64,
     folder: &Path,
@@ -386,7 +385,7 @@ fn read<const N: usize>(mut file: &File) -> io::Result<[u8; N]> {
 }
 
 /// Checks and loads the state of one group after the other. `initial` creates an empty service.
-pub fn states_in_backup<S: Service>(
+pub fn states_in_backup<S: Hosted>(
     file: &Path,
     initial: fn() -> S,
 ) -> Result<impl Iterator<Item = Result<OfflineState<S>, String>>, String> {

@@ -5,7 +5,7 @@
 
 use super::client::ClientError;
 use crate::error::{AddressError, HostError};
-use kvraft_rsm::internal::{RefusalReason, WaitReason};
+use kvraft_engine::{RefusalReason, WaitReason};
 use runtime::JournalError;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -4,7 +4,7 @@
 //! 2. Servers 1 and 2 can't be reached. So there is no second cluster id to compare with.
 
 use super::error::Unusable;
-use kvraft_rsm::internal::is_same_address;
+use kvraft_engine::is_same_address;
 
 /// Returns whether a list has an address, however it is written.
 pub fn has_address(list: &[String], address: &str) -> bool {

@@ -9,8 +9,7 @@ mod history;
 use super::backup::{BackupWriter, create_backup};
 use super::error::BackupError;
 use crate::data_dir::is_for_machine;
-use kvraft_rsm::Service;
-use kvraft_rsm::internal::{OfflineReplica, OfflineState};
+use kvraft_engine::{Hosted, OfflineReplica, OfflineState};
 use labrpc::NodeId;
 use raft::{Consensus, Index, LogId, Members};
 use runtime::internal::{Damage, Identity, JournalReader, ReadOnlyDisk};
@@ -46,7 +45,7 @@ pub fn empty_report() -> BackupReport {
 }
 
 /// Adds the findings for a cluster that is in the backup.
-pub fn report_cluster<S: Service>(
+pub fn report_cluster<S: Hosted>(
     report: &mut BackupReport,
     latest: &LatestDataDir,
     state: &OfflineState<S>,
@@ -230,7 +229,7 @@ impl LatestDataDir {
     }
 
     /// Returns the state after its whole log. `service` must be in its initial state.
-    pub fn state<S: Service>(&self, service: S) -> Result<OfflineState<S>, BackupError> {
+    pub fn state<S: Hosted>(&self, service: S) -> Result<OfflineState<S>, BackupError> {
         if !self.has_data() {
             let no_data = || BackupError::NoData(self.path().into());
             return Err(self.loss.clone().map_or_else(no_data, BackupError::NothingLeft));
@@ -240,7 +239,7 @@ impl LatestDataDir {
     }
 
     /// Writes that state as a backup.
-    pub fn save<S: Service>(&self, state: OfflineState<S>, file: impl Write) -> io::Result<()> {
+    pub fn save<S: Hosted>(&self, state: OfflineState<S>, file: impl Write) -> io::Result<()> {
         let mut writer = BackupWriter::new(file, self.folder.replica.last().index.get())?;
         state.save(|part| writer.add(part))?;
         writer.finish()?.flush()
@@ -342,7 +341,7 @@ pub fn is_data_directory(path: &Path) -> bool {
 }
 
 /// Makes the backup of a cluster that is on its own. `service` must be in its initial state.
-pub fn save_cluster<S: Service>(
+pub fn save_cluster<S: Hosted>(
     file: &Path,
     folders: &[impl AsRef<Path>],
     service: S,
@@ -353,7 +352,7 @@ pub fn save_cluster<S: Service>(
     create_backup(file, |file, _| {
         let (latest, others) = clusters.split_first().ok_or(BackupError::NoFolders)?;
         let state = latest.state(service)?;
-        if (S::HOOKS.fixed_addresses)(state.service()).is_some() {
+        if state.service().fixed_addresses().is_some() {
             return Err(BackupError::FoldersOfGroup);
         }
         save_alone(file, latest, state, others, on_loss)
@@ -362,7 +361,7 @@ pub fn save_cluster<S: Service>(
 
 /// Writes the backup of a cluster that is on its own. `others` are the remaining results of
 /// [`LatestDataDir::of_each_cluster`].
-pub fn save_alone<S: Service>(
+pub fn save_alone<S: Hosted>(
     file: impl Write,
     latest: &LatestDataDir,
     state: OfflineState<S>,

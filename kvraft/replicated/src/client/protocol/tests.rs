@@ -1,7 +1,7 @@
 //! Pins the texts of errors, which released clients match, and the verdict for each.
 
 use super::Verdict;
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 
 /// The details in these texts are 1, 2 and 3.
 #[rustfmt::skip]

@@ -6,11 +6,11 @@ use crate::replica::request::Request;
 use crate::replica::requests::{Requests, Settings};
 use crate::replica::service::MachineService;
 use crate::{At, Builder, Machine, Queryable};
+use kvraft_engine::recorded::Setup;
 use kvraft_host::dispatch::Dispatch;
 use kvraft_host::inbox::Permit;
 use kvraft_host::metrics::Metrics;
 use kvraft_host::{Figures, GatewayFrontend, Published, Server, ServerMessage, simulated_frontend};
-use kvraft_rsm::recorded::Setup;
 use labrpc::{Context, Instant, NodeId, Process};
 use runtime::{Frontend, Status};
 use serde::{Deserialize, Serialize};
@@ -23,8 +23,8 @@ pub const FOUNDERS: u16 = 3;
 
 pub const PASSWORD: &str = "for clients";
 
-type Service = MachineService<Text>;
-type Cx<'a> = Context<'a, ServerMessage<Service>>;
+type Hosted = MachineService<Text>;
+type Cx<'a> = Context<'a, ServerMessage<Hosted>>;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Text(pub String);
@@ -58,9 +58,9 @@ impl Intake<Text> for Sender<Request<Text>> {
     }
 }
 
-impl Metrics<Service> for Woken {}
+impl Metrics<Hosted> for Woken {}
 
-impl Dispatch<Service> for Woken {
+impl Dispatch<Hosted> for Woken {
     fn take_woken(&mut self, clients: &mut Vec<usize>) {
         self.take(clients);
     }
@@ -71,7 +71,7 @@ pub fn address(server: usize) -> String {
 }
 
 pub struct Node {
-    pub server: Server<Service>,
+    pub server: Server<Hosted>,
     pub requests: Requests<Text>,
     /// The bytes for each connection.
     pub output: RefCell<Vec<(usize, Vec<u8>)>>,
@@ -85,7 +85,7 @@ impl Node {
         let id = cx.me.index() + 1;
         let builder = Builder::new(id, Vec::new()).log_limit(4_000);
         let builder = builder.serve_calls().serve_queries().client_password(PASSWORD);
-        let setup = Setup::of::<Service>(FOUNDERS, builder.options.config(), 0);
+        let setup = Setup::of::<Hosted>(FOUNDERS, builder.options.config(), 0);
         let mut server = setup.boot(cx, MachineService::new(Text::default()).unwrap());
         server.embed();
         let ((sender, inbox), woken) = (channel(), Woken::default());
@@ -108,7 +108,7 @@ impl Node {
         Self { server, requests, output: RefCell::default(), frontend, inbox, woken }
     }
 
-    pub fn port(&mut self) -> &mut dyn Frontend<Server<Service>> {
+    pub fn port(&mut self) -> &mut dyn Frontend<Server<Hosted>> {
         &mut self.frontend
     }
 
@@ -131,7 +131,7 @@ impl Node {
 }
 
 impl Process for Node {
-    type Message = ServerMessage<Service>;
+    type Message = ServerMessage<Hosted>;
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Self::Message) {
         self.server.on_message(cx, from, message);

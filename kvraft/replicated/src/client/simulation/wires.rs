@@ -2,7 +2,7 @@
 
 use super::server::Node;
 use kvraft_host::Sockets;
-use kvraft_resp::Writer;
+use kvraft_host::resp::Writer;
 use labrpc::{Instant, NodeId, Rng, World};
 use std::collections::BTreeMap;
 use std::mem;

@@ -2,7 +2,7 @@
 
 use super::DONE;
 use super::network::{Server, Test, server};
-use kvraft_sharding::slots::{SLOTS, slot_of};
+use kvraft_engine::slots::{SLOTS, slot_of};
 
 /// Returns a clerk that knows only the first of these groups. Group `n` has the servers from
 /// `n * size` on, and the first of them leads.

@@ -3,7 +3,7 @@
 use super::network::{Server, Test, server};
 use super::{DONE, error};
 use crate::client::ErrorKind;
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use std::time::Duration;
 
 fn without_majority() -> Test {

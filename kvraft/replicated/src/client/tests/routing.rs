@@ -3,7 +3,7 @@
 use super::network::{Test, server, two_groups};
 use super::{DONE, error};
 use crate::client::ErrorKind;
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use std::time::Duration;
 
 const AT_A: &str = "ONCEAT ga 5061 0 0-S 1 INCR bar";

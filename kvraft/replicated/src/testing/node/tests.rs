@@ -4,7 +4,8 @@ use super::*;
 use crate::replica::cursors::{Cursor, CursorMove};
 use crate::testing::Simulation;
 use crate::{At, Machine};
-use kvraft_rsm::{ClientId, Service, SessionId, Stamp};
+use kvraft::rsm::{ClientId, Stamp};
+use kvraft_engine::{Hosted, SessionId};
 use labrpc::{Network, World};
 use serde::{Deserialize, Serialize};
 
@@ -195,7 +196,7 @@ fn a_leader_in_the_minority_sends_nothing_more() {
 #[test]
 fn an_id_that_version_0_8_0_has_stored_takes_its_retry() {
     let op = Op::of::<Alarm>(&7, None).unwrap();
-    let identity = (MachineService::<Alarm>::HOOKS.identify)(&op).unwrap();
+    let identity = MachineService::<Alarm>::identify(&op).unwrap();
     assert_eq!(identity.digest, crate::state::digest::of(&7).unwrap());
     assert!(!(identity.are_different)(&Reply::REUSED_ID, &identity.details));
 }

@@ -3,11 +3,11 @@
 
 use super::wires::{Content, Host, Packet, Stream, Wires, address, server_at};
 use crate::case::{Case, Change, Layout};
-use kvraft::slots::slot_of_database;
-use kvraft::store::group;
-use kvraft_groups::admin::{Admin, NoReply, Transport};
-use kvraft_groups::{Reply, Request};
+use kvraft_engine::slots::slot_of_database;
 use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
+use kvraft_store::group;
+use kvraft_store::sharding::admin::{Admin, NoReply, Transport};
+use kvraft_store::sharding::{Reply, Request};
 use labrpc::{NodeId, Rng, SimTime};
 use std::cell::RefCell;
 use std::future::poll_fn;

@@ -3,9 +3,10 @@
 
 use super::server::Cx;
 use crate::case::Limits;
-use kvraft::rsm::{ClientMessage, Message};
-use kvraft::store::internal::large::Sizes;
+use kvraft::rsm::ClientMessage;
+use kvraft_engine::Message;
 use kvraft_server::ServerMessage;
+use kvraft_store::internal::large::Sizes;
 use labrpc::{Instant, NodeId};
 use runtime::internal::{
     FreezeRule, KeepaliveOptions, KeepaliveReason, KeepaliveRule, Look, TimerRule,

@@ -1,9 +1,8 @@
 //! Replaces the disks of a group that is down with those of a new cluster.
 
 use super::Cluster;
-use kvraft::rsm::Restore;
-use kvraft::rsm::internal::OfflineReplica;
-use kvraft::store::Store;
+use kvraft_engine::{OfflineReplica, Restore};
+use kvraft_store::Store;
 use labrpc::Disk;
 
 /// The note that counts restores.

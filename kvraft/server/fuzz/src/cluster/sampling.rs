@@ -3,8 +3,8 @@
 use super::Cluster;
 use crate::features::{Feature, Pairs};
 use crate::history::Request;
-use kvraft::slots::slot_of_database;
-use kvraft::store::Store;
+use kvraft_engine::slots::slot_of_database;
+use kvraft_store::Store;
 use labrpc::{Instant, NodeId, SimTime};
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -8,10 +8,11 @@ use super::sockets::Connections;
 use super::wires::{Packet, address};
 use crate::case::Limits;
 use crate::history::EPOCH_MS;
-use kvraft::rsm::{self, ClientMessage, MIN_RESULTS, MIN_SESSIONS, Message, Once};
-use kvraft::store::Store;
+use kvraft::rsm::ClientMessage;
+use kvraft_engine::{MIN_RESULTS, MIN_SESSIONS, Message, Once};
 use kvraft_server::metrics::Published;
 use kvraft_server::{Figures, Server, ServerMessage, Shared, StoreDispatch};
+use kvraft_store::Store;
 use labrpc::{Context, Instant, NodeId, Persister, Process, SimTime};
 use runtime::internal::{Extension, Work};
 use runtime::{Frontend, Phase, Status};
@@ -131,7 +132,7 @@ impl Machine {
 }
 
 /// Returns the settings of `kvraft serve`.
-fn config(me: usize, limits: &Limits) -> rsm::Config {
+fn config(me: usize, limits: &Limits) -> kvraft_engine::Config {
     let options = kvraft_host::Options {
         election_timeout: Duration::from_millis(500),
         has_machine: false,
@@ -179,7 +180,8 @@ impl Node {
             let sessions = limits.sessions.unwrap_or(MIN_SESSIONS);
             let once = Once::with_min_sessions(store.with_sizes(limits.sizes()), sessions)
                 .with_min_results(limits.reply_bytes.unwrap_or(MIN_RESULTS));
-            let replica = rsm::Server::boot(cx, &ids, once, config(cx.me.index(), limits));
+            let replica =
+                kvraft_engine::Server::boot(cx, &ids, once, config(cx.me.index(), limits));
             Server::new(cx, replica)
         });
         let shared = Shared::new(None, cx.rng.next_u64());
@@ -229,7 +231,7 @@ impl Node {
         self.server.leader().is_some()
     }
 
-    pub fn replica(&self) -> &rsm::Server<Once<Store>, raft::Raft> {
+    pub fn replica(&self) -> &kvraft_engine::Server<Once<Store>, raft::Raft> {
         self.server.server()
     }
 

@@ -3,8 +3,9 @@
 use super::{CATCHING_UP, Cluster, Node};
 use crate::history::{Failure, Request};
 use crate::words::TYPED_KEYS;
-use kvraft::rsm::{Service, Stamp};
-use kvraft::store::internal::calls::{Draft, Value};
+use kvraft::rsm::Stamp;
+use kvraft_engine::Hosted;
+use kvraft_store::internal::calls::{Draft, Value};
 use labrpc::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::{pick, without_freeze};
 use crate::case::{Case, Change, ClerkOptions, Evicts, Kind, Layout, Reach};
 use crate::words::KEYS;
-use kvraft::slots::slot_of;
+use kvraft_engine::slots::slot_of;
 use labrpc::{Chance, Fault, Rng};
 
 pub fn draw(rng: &mut Rng, seed: u64) -> Case {

@@ -3,7 +3,7 @@
 use super::{at, pick};
 use crate::case::{Case, Change, Kind, Layout, Limits, Pipeline, WrongClock};
 use crate::history::EPOCH_MS;
-use kvraft::slots::slot_of;
+use kvraft_engine::slots::slot_of;
 use labrpc::{CrashPoint, Fault, NodeId, Plan, Rng};
 
 const PHASE_MS: u64 = 20_000;

@@ -6,7 +6,7 @@ use crate::history::{Conversation, Failure, Request};
 use crate::model::{Effect, Keys, MAX_VALUE, Mark, Spec, Split, Step, integer, lua};
 use crate::reply::Reply;
 use crate::words::is;
-use kvraft::slots::slot_of;
+use kvraft_engine::slots::slot_of;
 use labgob::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 use super::{Facts, Op};
 use crate::model::{Action, Keys, Mark, Split, Step};
 use crate::reply::Reply;
-use kvraft::slots::{Slot, slot_of};
+use kvraft_engine::slots::{Slot, slot_of};
 use std::collections::BTreeSet;
 
 /// Returns the operations of each slot.

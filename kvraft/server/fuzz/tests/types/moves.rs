@@ -116,7 +116,8 @@ fn waiters_leave_their_link_free_for_a_push() {
 #[test]
 fn a_split_store_moves_a_database_with_the_strings_of_its_slot() {
     let key = (0..).map(|it| format!("k{it}"));
-    let key = key.into_iter().find(|it| kvraft::slots::slot_of(it.as_bytes()) == 4096).unwrap();
+    let key =
+        key.into_iter().find(|it| kvraft_engine::slots::slot_of(it.as_bytes()) == 4096).unwrap();
     two_groups(&[])
         .with("layout", "split".into())
         .with("changes", json!([[300, {"move_database": {"database": 2, "to": 1}}]]))

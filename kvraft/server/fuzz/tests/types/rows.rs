@@ -1,8 +1,8 @@
 //! The rows of a single replica.
 
 use kvraft::rsm::Stamp;
-use kvraft::store::internal::calls::Effect;
-use kvraft::store::{Command, Response, Values};
+use kvraft_store::internal::calls::Effect;
+use kvraft_store::{Command, Response, Values};
 
 fn splice(values: &mut Values, at: usize, remove: usize, rows: &[&str]) {
     let rows = rows.iter().map(|row| (*row).into()).collect();

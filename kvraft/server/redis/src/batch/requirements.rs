@@ -1,6 +1,6 @@
 //! What a batch must know of a command, beside what the command asks the store.
 
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 
 #[derive(Clone, Copy)]
 pub struct Requirements {

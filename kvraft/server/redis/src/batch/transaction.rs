@@ -2,7 +2,7 @@
 
 use super::requirements::Requirements;
 use crate::answer::{Answer, Built};
-use kvraft_resp::{Arguments, Copied};
+use kvraft_host::resp::{Arguments, Copied};
 use kvraft_store::Command;
 
 /// Commands that the store does at one moment. The client gets all their answers in one array.

@@ -1,7 +1,7 @@
 //! Checks the keys and values in commands for the store.
 
 use crate::shared::Shared;
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 use kvraft_store::{Command, MAX_KEY};
 use labgob::Bytes;
 

@@ -7,8 +7,8 @@ use crate::draft::reply::{Done, Out};
 use crate::entry::{Entry, Route, plain_read, plain_write};
 use crate::shared::Shared;
 use crate::times::{EX, EXAT, ExpiryOption, PX, PXAT, Times, Ttl};
-use kvraft_resp::Arguments;
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_host::resp::Arguments;
 use kvraft_store::{Command, Expires, OldDeadline};
 use labgob::Bytes;
 

@@ -16,7 +16,7 @@ use crate::glob::Pattern;
 use crate::shared::Shared;
 use crate::sweep::Sweep;
 use crate::users::Right;
-use kvraft_resp::{Arguments, Copied, parse_integer};
+use kvraft_host::resp::{Arguments, Copied, parse_integer};
 use kvraft_store::group::Layout;
 use kvraft_store::internal::calls::{Call, Effect, Value};
 use kvraft_store::{Command, Response};

@@ -15,7 +15,7 @@ use crate::sentinel::SWITCH_MASTER;
 use crate::shared::Shared;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 use kvraft_store::internal::calls::{Effect, Message};
 use labgob::Bytes;
 

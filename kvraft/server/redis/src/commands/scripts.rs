@@ -19,7 +19,7 @@ use crate::scripts::cache::{MAX_LOCK_SCRIPT, Name, Origin, ScriptCache, name_of_
 use crate::scripts::lock_table::LockScript;
 use crate::shared::Shared;
 use crate::users::Right;
-use kvraft_resp::{Arguments, ErrorReply, Writer, parse_integer};
+use kvraft_host::resp::{Arguments, ErrorReply, Writer, parse_integer};
 use kvraft_store::Command;
 use kvraft_store::internal::calls::Call;
 use labgob::Bytes;

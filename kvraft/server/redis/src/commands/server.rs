@@ -16,7 +16,7 @@ use crate::shared::Shared;
 use crate::sweep::{Sweep, empty_write};
 use crate::users::Right;
 use kvraft_host::inspector;
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 use kvraft_store::group::Layout;
 use kvraft_store::{Command, OVERHEAD};
 use labgob::Bytes;

@@ -7,8 +7,8 @@ use crate::entry::{Entry, Route, plain_read, plain_write};
 use crate::errors::{INFINITE, NOT_AN_INTEGER, wrong_arity};
 use crate::shared::Shared;
 use crate::times::{EX, ExpiryOption, PX, Times};
-use kvraft_resp::{Arguments, ErrorReply, parse_integer};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_host::resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_store::{Command, Existing, Expires, MAX_VALUE, OVERHEAD};
 
 pub const COMMANDS: &[Entry] = &[

@@ -6,7 +6,7 @@ use crate::connection::Connection;
 use crate::entry::{Entry, InMulti, local, plain_write};
 use crate::shared::Shared;
 use crate::users::Right;
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 use kvraft_store::Command;
 use labgob::Bytes;
 

@@ -4,11 +4,11 @@ use super::Connection;
 use crate::errors::{SYNTAX_ERROR, too_long_pattern, wrong_arity};
 use crate::glob::Pattern;
 use crate::stats::{MAX_SLOW_COMMANDS, SLOW};
+use kvraft_engine::slots::slot_of;
+use kvraft_host::resp::{Arguments, parse_integer};
 use kvraft_host::{NodeInfo, inspector};
-use kvraft_resp::{Arguments, parse_integer};
 use kvraft_store::DATABASES;
 use kvraft_store::internal::Policy;
-use kvraft_store::slots::slot_of;
 
 /// It begins with the words of Redis, by which libraries recognise a server for ordinary clients.
 const NO_CLUSTER: &str = "ERR This instance has cluster support disabled: every server takes every \

@@ -7,7 +7,7 @@ use crate::errors::{NOT_AN_INTEGER, SYNTAX_ERROR, shown};
 use crate::hub::queries::{ClientAction, Question};
 use crate::mailbox::Blocker;
 use kvraft_host::NodeInfo;
-use kvraft_resp::{Arguments, parse_integer};
+use kvraft_host::resp::{Arguments, parse_integer};
 use kvraft_store::internal::calls::LEVEL;
 use std::cell::RefMut;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use crate::failed_logins::Guess;
 use crate::users::{Right, User};
 use kvraft_host::REDIS_VERSION;
 use kvraft_host::inspector::{Login, parse_auth};
-use kvraft_resp::{Arguments, ErrorReply, parse_integer};
+use kvraft_host::resp::{Arguments, ErrorReply, parse_integer};
 use std::sync::Arc;
 
 const TOO_MANY_FAILURES: &str =

@@ -5,8 +5,8 @@ use crate::errors::shown;
 use crate::mailbox::Blocker;
 use crate::sentinel::Question;
 use crate::users::Right;
+use kvraft_host::resp::{Arguments, ErrorReply, WriterExt, is_web_request};
 use kvraft_host::{NodeInfo, REDIS_VERSION};
-use kvraft_resp::{Arguments, ErrorReply, WriterExt, is_web_request};
 
 /// How many subscriptions a client of the Sentinel port can have, and how long each name can be.
 const MAX_SUBSCRIPTIONS: usize = 32;

@@ -7,8 +7,8 @@ use crate::answer::{Answer, Build};
 use crate::errors::WRONG_TYPE;
 use crate::limits::Limits;
 use crate::lua::Interpreter;
-use kvraft_resp::Copied;
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_host::resp::Copied;
 use kvraft_store::internal::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
 use kvraft_store::{Command, MAX_KEY, Response, Store, Values};
 use labgob::Bytes;
@@ -194,7 +194,7 @@ impl<'a> Db<'a> {
                 Response::All(commands.iter().map(|it| self.run(it)).collect::<Result<_, _>>()?)
             }
             Command::SetFor { stamp, .. } | Command::Expire { stamp, .. }
-                if stamp.counts_from().is_some() =>
+                if kvraft_store::counts_from(*stamp).is_some() =>
             {
                 let mut stamped = command.clone();
                 stamped.stamp_at(Stamp::default(), Some(self.now));

@@ -2,7 +2,7 @@
 
 use crate::double::format_double;
 pub use crate::limits::Limit;
-use kvraft_resp::Writer;
+use kvraft_host::resp::Writer;
 use std::borrow::Cow;
 
 /// The result of a command, or of a part of it.

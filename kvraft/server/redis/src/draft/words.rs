@@ -3,7 +3,7 @@
 use crate::draft::reply::{Done, ensure};
 use crate::errors::{NOT_AN_INTEGER, SYNTAX_ERROR, too_long_pattern};
 use crate::glob::Pattern;
-use kvraft_resp::parse_integer;
+use kvraft_host::resp::parse_integer;
 use labgob::Bytes;
 use std::ops::Range;
 use std::str::FromStr;

@@ -6,10 +6,10 @@
 //! `EXPIRETIME` in a split database.
 
 use crate::shared::{ClockOffset, Shared};
+use kvraft::rsm::Stamp;
+use kvraft_engine::{Envelope, Message};
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
-use kvraft_rsm::internal::Envelope;
-use kvraft_rsm::{Message, Stamp};
 use kvraft_store::internal::TimeOfDay;
 use kvraft_store::{Command, Store};
 use labrpc::{Instant, NodeId};

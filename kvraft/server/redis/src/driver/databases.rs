@@ -2,10 +2,10 @@
 
 use super::{Driver, store_of};
 use crate::quotas::Quota;
+use kvraft::rsm::Stamp;
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::metrics::{Metric, redis};
-use kvraft_rsm::Stamp;
 use kvraft_store::internal::calls::Draft;
 use kvraft_store::internal::{DatabaseLimit, Policy};
 use kvraft_store::{DATABASES, Store};

@@ -62,7 +62,7 @@ fn absorb(previous: &mut Effect, next: &mut Effect) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvraft_rsm::Stamp;
+    use kvraft::rsm::Stamp;
     use kvraft_store::internal::calls::{Draft, Value};
     use kvraft_store::{Command, Response, Values};
     use labrpc::Rng;

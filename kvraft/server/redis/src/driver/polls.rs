@@ -15,7 +15,8 @@
 //! trip. A poll inside `ONCE`, or in a transaction with watched keys, is always a write.
 
 use crate::internal_names::PROBE;
-use kvraft_rsm::{Finished, NoAnswer, Outcome};
+use kvraft::rsm::Outcome;
+use kvraft_engine::{Finished, NoAnswer};
 use kvraft_store::group::UNANSWERED;
 use kvraft_store::internal::calls::{Call, Mode};
 use kvraft_store::{Command, Response, Store};

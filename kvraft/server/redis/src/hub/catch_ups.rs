@@ -14,8 +14,8 @@
 
 use super::operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
 use crate::mailbox::{Notifier, SharedMailbox, WaiterId};
-use kvraft_resp::Copied;
-use kvraft_rsm::Outcome;
+use kvraft::rsm::Outcome;
+use kvraft_host::resp::Copied;
 use kvraft_store::Response;
 use kvraft_store::internal::calls::Mode;
 use labrpc::Instant;

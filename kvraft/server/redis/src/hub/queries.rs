@@ -19,7 +19,7 @@ use super::operations::{OperationKind, Operations, call};
 use super::subscribers::Subscribers;
 use crate::mailbox::{Blocker, Notifier, SharedMailbox};
 use crate::shared::Shared;
-use kvraft_resp::Writer;
+use kvraft_host::resp::Writer;
 use kvraft_store::internal::calls::{Message, Mode};
 use labgob::Bytes;
 use labrpc::Instant;

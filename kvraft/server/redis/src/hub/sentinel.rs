@@ -6,7 +6,7 @@ use super::subscribers::{CHANNELS, Subscribers};
 use crate::mailbox::SharedMailbox;
 use crate::sentinel::{Question, Sentinel};
 use kvraft_host::ClusterView;
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 use kvraft_store::internal::calls::Message;
 
 #[derive(Default)]

@@ -8,7 +8,7 @@ use crate::mailbox::{ByKind, Mailbox, Notifier, SharedMailbox, SubscriptionComma
 use crate::sentinel::FAILOVER_TOPICS;
 use crate::shared::Shared;
 use crate::users::DatabaseSet;
-use kvraft_resp::{Arguments, Writer};
+use kvraft_host::resp::{Arguments, Writer};
 use kvraft_store::internal::calls::Message;
 use labgob::Bytes;
 use std::collections::{BTreeMap, VecDeque};

@@ -6,8 +6,8 @@
 
 use super::operations::OperationResult;
 use crate::mailbox::OnceId;
-use kvraft_rsm::Outcome;
-use kvraft_rsm::internal::Envelope;
+use kvraft::rsm::Outcome;
+use kvraft_engine::Envelope;
 use kvraft_store::Command;
 use kvraft_store::internal::calls::{Call, Message};
 use labgob::Bytes;

@@ -34,8 +34,8 @@ use crate::draft::db::OnDraft;
 use crate::draft::host::Host;
 use crate::draft::waiting::Wait;
 use crate::mailbox::{Blocker, Notifier, OnceId, SharedMailbox, WaiterId};
-use kvraft_resp::Writer;
-use kvraft_rsm::{self as rsm, OnceOp, Service};
+use kvraft_engine::{Hosted, OnceOp};
+use kvraft_host::resp::Writer;
 use kvraft_store::Store;
 use kvraft_store::internal::calls::{Call, Mode};
 use labrpc::Instant;
@@ -207,7 +207,11 @@ impl Waiters {
     /// 3. This replica shows an empty list. The client sleeps, although its command has a result.
     ///
     /// It looks at every waiter, so it does nothing unless [all are checked](Self::check_all).
-    pub fn wake_finished_copies(&mut self, store: &rsm::Once<Store>, operations: &mut Operations) {
+    pub fn wake_finished_copies(
+        &mut self,
+        store: &kvraft_engine::Once<Store>,
+        operations: &mut Operations,
+    ) {
         if !self.must_check_all {
             return;
         }

@@ -4,7 +4,7 @@ use crate::commands::arguments::{key_fits, value_fits};
 use crate::connection::Connection;
 use crate::entry::{Entry, KeyPlaces};
 use crate::table;
-use kvraft_resp::Arguments;
+use kvraft_host::resp::Arguments;
 
 /// Shorter arguments cost little memory, and their commands check them.
 const LONG: usize = 1 << 20;

@@ -5,12 +5,13 @@ use crate::connection::Connection;
 use crate::draft::words::parse;
 use crate::entry::Route;
 use crate::sessions::{Name, Write, name_for};
+use kvraft::rsm::Seq;
+use kvraft_engine::SessionId;
+use kvraft_engine::slots::SLOTS;
+use kvraft_host::resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_host::{NodeInfo, Protocol};
-use kvraft_resp::{Arguments, ErrorReply, parse_integer};
-use kvraft_rsm::{Seq, SessionId};
 use kvraft_store::group::GroupId;
 use kvraft_store::internal::Pin;
-use kvraft_store::slots::SLOTS;
 
 const INVALID_PIN: &str = "ERR invalid pin: expected a group, a slot and its version, as ROUTES \
     shows them. Without groups, give the cluster_id of INFO, 0 and 0";

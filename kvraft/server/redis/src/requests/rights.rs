@@ -10,7 +10,7 @@ use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
 use kvraft_host::Admission;
-use kvraft_resp::{Arguments, ErrorReply};
+use kvraft_host::resp::{Arguments, ErrorReply};
 use kvraft_store::internal::calls::Call;
 use std::sync::LazyLock;
 

@@ -11,7 +11,7 @@ use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
-use kvraft_resp::{Arguments, ErrorReply};
+use kvraft_host::resp::{Arguments, ErrorReply};
 use kvraft_store::internal::calls::{Call, CallOffer, LEVEL};
 use kvraft_store::{Command, MAX_KEY, OVERHEAD};
 use labgob::Bytes;

@@ -7,7 +7,7 @@ use crate::connection::{Connection, parse_database};
 use crate::errors::OTHER_DATABASE;
 use crate::path::Path;
 use kvraft_host::NodeInfo;
-use kvraft_resp::{ErrorReply, Writer};
+use kvraft_host::resp::{ErrorReply, Writer};
 use kvraft_store::{Failure, MAX_COMMAND};
 use std::mem;
 

@@ -9,8 +9,8 @@ use crate::errors::NOT_BUSY;
 use crate::failed_logins::Guess;
 use crate::hub::script_kills::{ASK_CHALLENGE, CHALLENGE, KILL_HERE, proof};
 use crate::users::Right;
+use kvraft_host::resp::{Arguments, ErrorReply, Parsed, Parser, is_between_commands};
 use kvraft_host::{NodeInfo, is_equal};
-use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser, is_between_commands};
 use kvraft_store::MAX_COMMAND;
 
 fn has_words(arguments: Arguments<'_>, words: &[&str]) -> bool {

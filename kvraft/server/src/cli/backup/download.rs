@@ -3,8 +3,8 @@
 use crate::admin::retry;
 use crate::advice;
 use crate::client::{Client, Failure, Info, has_groups, number};
+use kvraft_engine::OfflineState;
 use kvraft_host::operator::client::ClientError;
-use kvraft_rsm::internal::OfflineState;
 use kvraft_server::BackupWriter;
 use kvraft_store::Store;
 use kvraft_store::internal::large;

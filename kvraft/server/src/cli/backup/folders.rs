@@ -1,16 +1,16 @@
 //! `kvraft backup --folder` saves a store from the data directories of its stopped servers.
 
 use super::slots::{self, Settlement};
-use kvraft_groups::internal::TAKEN_FOR_GROUP_FILE;
+use kvraft_engine::OfflineState;
 use kvraft_host::operator::{
     BackupError, BackupReport, LatestDataDir, OnLoss, check_losses, empty_report,
     is_data_directory, report_cluster, report_unused, save_alone,
 };
-use kvraft_rsm::internal::OfflineState;
 use kvraft_server::GroupsWriter;
 use kvraft_store::Store;
 use kvraft_store::group::Membership;
 use kvraft_store::internal::large;
+use kvraft_store::sharding::internal::TAKEN_FOR_GROUP_FILE;
 use runtime::internal::began_after_0_4;
 use std::fs::{self, File};
 use std::io;

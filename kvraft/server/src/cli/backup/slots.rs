@@ -6,9 +6,9 @@
 //! undone, and the restored store repeats it, because the plan still wants it.
 
 use crate::admin::show_slots;
+use kvraft_engine::slots::{BySlot, SLOTS, Slot};
 use kvraft_store::group::{GroupId, Membership, Plan, Standing};
 use kvraft_store::handover::Phase;
-use kvraft_store::slots::{BySlot, SLOTS, Slot};
 
 /// What all groups of the backup agree on.
 pub struct Settlement {

@@ -4,10 +4,10 @@ use crate::admin::{
     self, Admin, bytes_to_move, misplaced, planned_group, show_slots, target_slots,
 };
 use crate::output::print_line;
-use kvraft_groups::admin::Overview;
 use kvraft_store::DATABASES;
 use kvraft_store::group::{Group, Layout, Standing};
 use kvraft_store::handover::Phase;
+use kvraft_store::sharding::admin::Overview;
 use serde::Serialize;
 use std::time::{Duration, Instant};
 

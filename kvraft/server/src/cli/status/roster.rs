@@ -1,7 +1,7 @@
 //! The membership of a cluster, as its servers show it in `INFO`.
 
 use crate::client::{Failure, Info, Servers, State, number, role};
-use kvraft_rsm::internal::is_same_address;
+use kvraft_engine::is_same_address;
 use std::fmt;
 
 /// The members of a cluster, as one server knows them.

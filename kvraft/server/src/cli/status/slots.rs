@@ -2,9 +2,9 @@
 
 use crate::admin::{Admin, finish};
 use crate::output::{print_line, warn};
-use kvraft_groups::admin::Overview;
-use kvraft_groups::internal::sizes;
 use kvraft_store::handover::Phase;
+use kvraft_store::sharding::admin::Overview;
+use kvraft_store::sharding::internal::sizes;
 use serde::Serialize;
 use std::cmp::Reverse;
 

@@ -8,9 +8,9 @@ use super::target::{RECEIPT_BYTES, Target, max_value};
 use super::wire::{command, exchange};
 use crate::admin::{self, Admin, finish};
 use crate::client::{Info, has_groups, is_same_cluster, members, number, part, role};
+use kvraft_engine::slots::{BySlot, slot_of_database};
 use kvraft_server::access::Access;
 use kvraft_store::MAX_VALUE;
-use kvraft_store::slots::{BySlot, slot_of_database};
 use std::collections::BTreeMap;
 use std::slice;
 use std::time::Duration;
@@ -43,7 +43,8 @@ impl Server {
             free_disk = Some(0);
         } else if free_disk.is_none() {
             // Versions up to 0.6.0 tell it only to an admin.
-            let sizes = kvraft_groups::internal::sizes(admin, slice::from_ref(&address), None);
+            let sizes =
+                kvraft_store::sharding::internal::sizes(admin, slice::from_ref(&address), None);
             free_disk = finish(sizes).map(|it| it.free_bytes);
         }
         Some(Self { address, info, max_value: max_value(&replies[1]), free_disk })

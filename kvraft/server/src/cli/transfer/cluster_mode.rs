@@ -1,6 +1,6 @@
 //! Names temporary keys for a Redis in cluster mode, which renames a key only within its slot.
 
-use kvraft_store::slots::{SLOTS, slot_of};
+use kvraft_engine::slots::{SLOTS, slot_of};
 
 pub struct TempKeyNames {
     prefix: String,

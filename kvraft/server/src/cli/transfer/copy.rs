@@ -8,7 +8,7 @@ use super::source::{CUT_OFF, Read, Source};
 use super::target::{BATCH_BYTES, Target};
 use super::wire::{Command, Reply, command, size};
 use crate::output::Progress;
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use kvraft_store::MAX_KEY;
 use std::time::Instant;
 

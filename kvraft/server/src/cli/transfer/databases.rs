@@ -6,7 +6,7 @@ use super::target::Target;
 use super::wire::command;
 use crate::client::{has_groups, keys_by_database};
 use crate::output::warn;
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use kvraft_store::DATABASES;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 use super::report::{CHANGED, CLOSES, FORBIDDEN};
 use super::source::{CUT_OFF, Source};
 use super::wire::Reply;
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use std::time::Instant;
 
 /// The bytes that the protocol adds to an element, at most, with the digits of a number that Redis

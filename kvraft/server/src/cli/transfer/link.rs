@@ -9,7 +9,7 @@ use crate::advice;
 use crate::client::Failure;
 use crate::output::warn;
 use kvraft_host::operator::client::{Client, ClientError};
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use kvraft_server::admin::operator::Retry;
 use std::io::ErrorKind;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use super::key::{Key, Stop, Type, check, ensure};
 use super::report::UNMEASURED;
 use super::source::{CUT_OFF, Source};
 use super::wire::{Command, Reply, command};
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use kvraft_store::MAX_KEY;
 
 /// How many keys or elements one read asks for, at most.

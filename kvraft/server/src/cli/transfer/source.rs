@@ -11,7 +11,7 @@ use super::wire::{Command, Reply, command, exchange, size};
 use crate::admin::retry;
 use crate::client::{Info, number};
 use kvraft_host::operator::client::Client;
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use kvraft_store::MAX_VALUE;
 use std::collections::BTreeSet;
 use std::fmt::Display;

@@ -19,7 +19,7 @@ use super::tally::{Tally, adds_rows};
 use super::warnings::has_all_slots;
 use super::wire::{Command, Reply, command, size};
 use crate::client::{Info, has_groups, keys_by_database, number};
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use kvraft_store::{DATABASES, MAX_KEY, MAX_VALUE};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;

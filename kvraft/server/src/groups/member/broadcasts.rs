@@ -6,8 +6,8 @@
 //! 2. The users have changed, so a server closes an idle link when the question arrives on it.
 
 use crate::groups::outgoing::{Outgoing, PAUSE};
-use kvraft_groups::{Answer, Reply, Request};
-use kvraft_rsm::internal::Envelope;
+use kvraft_engine::Envelope;
+use kvraft_store::sharding::{Answer, Reply, Request};
 use labrpc::Instant;
 use std::time::Duration;
 
@@ -76,7 +76,11 @@ impl Broadcasts {
 #[test]
 fn a_server_that_cannot_answer_yet_is_asked_again() {
     let (mut broadcasts, now) = (Broadcasts::default(), Instant::ZERO);
-    broadcasts.add(now, "a:1".into(), Request { id: 7, to: None, ask: kvraft_groups::Ask::Survey });
+    broadcasts.add(
+        now,
+        "a:1".into(),
+        Request { id: 7, to: None, ask: kvraft_store::sharding::Ask::Survey },
+    );
     let reply = Reply { id: 7, writes: 0, leader: None, answer: Answer::NoGroup };
     assert!(broadcasts.on_reply(now, "a:1", &reply));
     assert_eq!(broadcasts.next_wakeup(), Some(now + PAUSE));

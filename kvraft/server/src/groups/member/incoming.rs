@@ -2,9 +2,9 @@
 
 use super::LOG;
 use crate::groups::link::Frames;
-use kvraft_groups::internal::{as_visit, as_withdrawal};
-use kvraft_groups::{Ask, Request};
 use kvraft_store::Command;
+use kvraft_store::sharding::internal::{as_visit, as_withdrawal};
+use kvraft_store::sharding::{Ask, Request};
 use labrpc::Instant;
 use std::collections::VecDeque;
 

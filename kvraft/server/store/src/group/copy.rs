@@ -13,9 +13,9 @@ use super::op::Receipt;
 use super::{GroupId, GroupOp, Membership, Refusal, Stage};
 use crate::Store;
 use crate::handover::Phase;
-use crate::slots::{Slot, slot_of_database};
 use crate::values::{Backlog, MAX_BACKLOG};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_engine::slots::{Slot, slot_of_database};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 

@@ -5,9 +5,9 @@
 
 use super::{Layout, Membership, Refusal, Route};
 use crate::handover::Phase;
-use crate::slots::{Slot, slot_of_database};
 use crate::{Command, DATABASES, Store};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_engine::slots::{Slot, slot_of_database};
 use std::ops::Range;
 
 impl Store {

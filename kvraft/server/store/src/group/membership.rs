@@ -3,10 +3,10 @@
 use super::op::{Receipt, Walked};
 use super::{GroupId, GroupOp, KEYS_AT_ONCE, Parcel, Plan, Refusal, Route, Standing};
 use crate::handover::{Install, Phase, Place};
-use crate::slots::{BySlot, SLOTS, Slot};
 use crate::values::ResponseBudget;
 use crate::{Command, Expires, Response, Values};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_engine::slots::{BySlot, SLOTS, Slot};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -1,15 +1,15 @@
 //! The operations of a group, and its refusals.
 
 use super::{DatabaseParcel, GroupId, Plan};
-use crate::slots::Slot;
 use crate::{Command, Response, large};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
+use kvraft_engine::slots::Slot;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::time::Duration;
 
-/// The [level](kvraft_rsm::Service::level) that servers need for groups.
+/// The [level](kvraft_engine::Hosted::level) that servers need for groups.
 pub const LEVEL: u16 = 2;
 
 /// An operation of a group. All but [`Client`](GroupOp::Client) can be done twice, and respond with
@@ -147,7 +147,7 @@ impl From<GroupOp> for Command {
 pub struct Route {
     /// The slots, in order, each with its number.
     pub slots: Vec<(Slot, u64)>,
-    /// [When the session began](kvraft_rsm::SessionId::since), if the client has one of its own.
+    /// [When the session began](kvraft_engine::SessionId::since), if the client has one of its own.
     /// Such a client may repeat the command anywhere, so the numbers prove nothing.
     pub own_since: Option<u64>,
 }
@@ -168,7 +168,7 @@ pub struct Parcel {
     pub entries: Vec<(Bytes, Bytes, Option<Duration>)>,
     /// Whether no keys follow.
     pub is_last: bool,
-    /// The sender's count of [writes](kvraft_rsm::Once::writes) after it has given the slots away.
+    /// The sender's count of [writes](kvraft_engine::Once::writes) after it has given the slots away.
     pub writes: u64,
     /// The last version that the sender has given to a [watched](Command::Watch) key.
     pub last_version: i64,

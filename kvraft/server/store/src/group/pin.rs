@@ -2,9 +2,9 @@
 //! Neither of these types leaves its server.
 
 use super::GroupId;
-use crate::slots::Slot;
 use crate::{Command, Response};
-use kvraft_rsm::internal::Envelope;
+use kvraft_engine::Envelope;
+use kvraft_engine::slots::Slot;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 

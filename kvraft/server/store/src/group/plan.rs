@@ -1,7 +1,7 @@
 //! Which groups a store has, and where its slots should be.
 
 use super::GroupOp;
-use crate::slots::BySlot;
+use kvraft_engine::slots::BySlot;
 use labrpc::{Fingerprint, display};
 use serde::{Deserialize, Serialize};
 

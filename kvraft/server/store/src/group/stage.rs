@@ -5,8 +5,8 @@ use super::{GroupOp, Layout, Membership, Refusal, Route};
 use crate::properties::Scope;
 use crate::values::ResponseBudget;
 use crate::{Command, Response, Store, Values};
-use kvraft_rsm::internal::Envelope;
-use kvraft_rsm::{Outcome, Stamp};
+use kvraft::rsm::{Outcome, Stamp};
+use kvraft_engine::Envelope;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -13,7 +13,7 @@ use crate::calls::Effect;
 use crate::large::MAX_LARGE_VALUE;
 use crate::rows::ROW_OVERHEAD;
 use crate::{Expires, Failure};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
 use labgob::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;

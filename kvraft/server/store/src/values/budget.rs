@@ -1,7 +1,7 @@
 //! The space for responses.
 
 use crate::{Failure, MAX_COMMAND, MAX_SESSIONS, Response};
-use kvraft_rsm::Sessions;
+use kvraft::rsm::Sessions;
 
 /// How much a response without contents, such as a number, counts. Its encoding is shorter.
 pub const SHORT_RESPONSE: usize = 16;

@@ -7,7 +7,8 @@
 
 use super::{Footprint, Values};
 use crate::Expires;
-use kvraft_rsm::{ClusterClock, Stamp};
+use crate::clock::Clock;
+use kvraft::rsm::Stamp;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::RangeInclusive;
@@ -41,7 +42,7 @@ impl Tally {
 pub(super) struct Deadlines {
     /// The clock runs only while there are deadlines. So a state without them doesn't depend on the
     /// time.
-    pub clock: ClusterClock,
+    pub clock: Clock,
     all: Tally,
     /// The keys of each deadline that the clock hasn't reached.
     ahead: BTreeMap<u64, Tally>,
@@ -155,7 +156,7 @@ impl Values {
     }
 
     /// Returns the clock, for changes that leave its time as it is.
-    pub(crate) fn clock_mut(&mut self) -> &mut ClusterClock {
+    pub(crate) fn clock_mut(&mut self) -> &mut Clock {
         &mut self.deadlines.clock
     }
 }
@@ -163,7 +164,7 @@ impl Values {
 /// Returns a deadline after a change. `None` means that the key never expires.
 #[inline]
 pub fn changed_deadline(
-    clock: &ClusterClock,
+    clock: &Clock,
     old: impl FnOnce() -> Option<u64>,
     expires: Expires,
 ) -> Option<u64> {
@@ -177,7 +178,7 @@ pub fn changed_deadline(
     }
 }
 
-pub fn time_left(clock: &ClusterClock, deadline: u64, now: Stamp) -> Duration {
+pub fn time_left(clock: &Clock, deadline: u64, now: Stamp) -> Duration {
     Duration::from_millis(deadline).saturating_sub(clock.at(now))
 }
 

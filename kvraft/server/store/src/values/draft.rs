@@ -14,10 +14,11 @@ use super::{
     Collection, Edit, ResponseBudget, Shape, Table, Value, Values, integer, numbers, size_of,
 };
 use crate::calls::Effect;
+use crate::clock::Clock;
 use crate::large::MAX_LARGE_VALUE;
 use crate::rows::Garbage;
 use crate::{Command, Expires, Failure, MAX_PAGE, MAX_VALUE, Response};
-use kvraft_rsm::{ClusterClock, Stamp};
+use kvraft::rsm::Stamp;
 use labgob::Bytes;
 use labrpc::Rng;
 use patch::{PAGE, Patch, read_padded};
@@ -39,7 +40,7 @@ const CACHED_SEARCHES: usize = 16;
 /// stands still, so no key expires in the middle of a script.
 pub struct Draft<'a> {
     base: &'a Values,
-    clock: ClusterClock,
+    clock: Clock,
     /// The time of `clock`, as a deadline.
     now: u64,
     stamp: Stamp,
@@ -458,7 +459,7 @@ impl Table for Draft<'_> {
         }
     }
 
-    fn clock(&self) -> &ClusterClock {
+    fn clock(&self) -> &Clock {
         &self.clock
     }
 

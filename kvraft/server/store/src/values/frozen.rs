@@ -10,8 +10,8 @@
 
 use super::chunks::{self, Chunks, MAX_EXCESS};
 use super::{Collection, Edit, Footprint, OVERHEAD, Replaced, Value, Values, Versions, resize};
+use crate::clock::Clock;
 use crate::rows::ROW_OVERHEAD;
-use kvraft_rsm::ClusterClock;
 use labgob::Bytes;
 use labgob::internal::{NO_NUMBER, decode_long_prefix};
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ use std::time::Duration;
 /// What is saved beside the keys, their values and their deadlines.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Head {
-    pub clock: ClusterClock,
+    pub clock: Clock,
     versions: Versions,
     missing_ticks: usize,
 }
@@ -135,11 +135,11 @@ impl Values {
 
     /// Returns what the encoding of the clock leaves out.
     pub(crate) fn clock_offset(&self) -> Duration {
-        self.deadlines.clock.offset()
+        self.deadlines.clock.offset
     }
 
     pub(crate) fn set_clock_offset(&mut self, offset: Duration) {
-        self.deadlines.clock.set_offset(offset);
+        self.deadlines.clock.offset = offset;
     }
 
     /// Removes everything, so that [`load_part`](Self::load_part) can add other values.

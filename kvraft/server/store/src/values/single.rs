@@ -2,8 +2,9 @@
 
 use super::deadlines::{changed_deadline, time_left};
 use super::{Edit, ResponseBudget, Value, integer, numbers};
+use crate::clock::Clock;
 use crate::{Command, Existing, Expires, Failure, OldDeadline, Response};
-use kvraft_rsm::{ClusterClock, Stamp};
+use kvraft::rsm::Stamp;
 use labgob::Bytes;
 
 /// What a key has, without the contents.
@@ -60,7 +61,7 @@ pub(super) trait Table {
     fn deadline(&self, key: &[u8]) -> Option<u64>;
 
     /// Returns the cluster's time, from which new deadlines count.
-    fn clock(&self) -> &ClusterClock;
+    fn clock(&self) -> &Clock;
 
     /// Computes the sum of a [`Command::AddFloat`].
     fn add_floats(&self, a: &[u8], b: &[u8]) -> Result<String, Failure>;

@@ -12,7 +12,7 @@
 
 use super::{Values, size_of};
 use crate::MIN_WATCHED;
-use crate::slots::{Slot, slot_of};
+use kvraft_engine::slots::{Slot, slot_of};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -4,9 +4,10 @@
 //! server replaces entries, takes snapshots and installs others, in segments of one kilobyte.
 
 use super::folders::{contents, copy_folder, load_backup, spoil};
-use kvraft::rsm::{ClientId, Manifest, Once, OnceOp, Seq, Service, SessionId};
-use kvraft::store::{Command, Store};
+use kvraft::rsm::{ClientId, Seq};
+use kvraft_engine::{Hosted, Manifest, Once, OnceOp, SessionId};
 use kvraft_server::{BackupReport, backup_folders, salvage_folders};
+use kvraft_store::{Command, Store};
 use labrpc::{Persister, Rng};
 use raft::LogId;
 use runtime::{Journal, JournalOptions};

@@ -1,10 +1,10 @@
 //! Tests of `kvraft backup --folder`, with the data directories of real servers.
 
 use crate::machine::{KillOnDrop, Machine, connect, program, start_new, stop, succeeds, wait_for};
-use kvraft::handover::Phase;
-use kvraft::rsm::{Once, Restore, Service};
-use kvraft::slots::{SLOTS, slot_of};
-use kvraft::store::Store;
+use kvraft_engine::slots::{SLOTS, slot_of};
+use kvraft_engine::{Hosted, Once, Restore};
+use kvraft_store::Store;
+use kvraft_store::handover::Phase;
 use labrpc::{Disk, Persister};
 use runtime::internal::JournalReader;
 use runtime::{Journal, JournalOptions};

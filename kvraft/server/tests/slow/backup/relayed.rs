@@ -2,7 +2,7 @@
 
 use crate::groups::expect_soon;
 use crate::machine::{KillOnDrop, Machine, fails, succeeds};
-use kvraft_resp::ErrorReply;
+use kvraft_host::resp::ErrorReply;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;

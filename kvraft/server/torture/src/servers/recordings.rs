@@ -2,7 +2,7 @@
 
 use super::Servers;
 use harness::recorded::{find, replay};
-use kvraft::store::Store;
+use kvraft_store::Store;
 use std::panic::catch_unwind;
 use std::{fs, io};
 

@@ -3,7 +3,6 @@
 use super::{Arguments, Files, selected, write_trace};
 use crate::cli::toolkit::{Console, FAILED, Stop, WELL, bad, cannot_read};
 use harness::recorded;
-use kvraft::store::Store;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -41,10 +40,7 @@ pub fn replay(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, St
     let period = (arguments.from.is_some() || arguments.until.is_some()).then(|| {
         time(arguments.from).unwrap_or_default()..time(arguments.until).unwrap_or(Duration::MAX)
     });
-    let store = |setup: &kvraft::recorded::Setup| {
-        Store::with_executor(setup.max_data).with_recorded_limits(setup.service_flags())
-    };
-    let mut run = recorded::replay(&recordings, store, period).map_err(bad)?;
+    let mut run = recorded::replay(&recordings, recorded::store_of, period).map_err(bad)?;
     if arguments.hide_data {
         run.hide_data();
     }

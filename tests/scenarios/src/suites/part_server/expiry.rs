@@ -1,10 +1,11 @@
 //! Keys that expire.
 
 use super::{insist, leader_first, servers};
-use harness::gateway_cluster::GatewayLab;
+use harness::store::gateway_cluster::GatewayLab;
 use harness::{Outcome, ensure};
-use kvraft::rsm::{self, Manifest, Restore};
-use kvraft::store::{Command, Expires, Response, Store};
+use kvraft::rsm;
+use kvraft_engine::{Manifest, Restore};
+use kvraft_store::{Command, Expires, Response, Store};
 use labrpc::{CrashPoint, Disk, Network, NodeId, Persister};
 use raft::LogId;
 use std::cell::Cell;

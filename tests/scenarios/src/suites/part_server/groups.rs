@@ -5,17 +5,18 @@ mod losses;
 mod trouble;
 
 use crate::suites::scenarios;
-use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings};
 use harness::internal::reference::refusal_of;
 use harness::run::Testbed;
+use harness::store::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings};
 use harness::{Outcome, ensure};
-use kvraft::handover::Phase;
-use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
-use kvraft::slots::{Slot, slot_of};
-use kvraft::store::group::{GroupId, GroupOp, KEYS_AT_ONCE, Plan};
-use kvraft::store::{Command, Response};
-use kvraft_groups::admin::ErrorKind;
-use kvraft_groups::{Answer, Ask, Request};
+use kvraft::rsm::{ClientId, Seq};
+use kvraft_engine::slots::{Slot, slot_of};
+use kvraft_engine::{OnceOp, SessionId};
+use kvraft_store::group::{GroupId, GroupOp, KEYS_AT_ONCE, Plan};
+use kvraft_store::handover::Phase;
+use kvraft_store::sharding::admin::ErrorKind;
+use kvraft_store::sharding::{Answer, Ask, Request};
+use kvraft_store::{Command, Response};
 use labrpc::{CrashPoint, FaultKind, FaultSchedule, Network, NodeId};
 use std::time::Duration;
 #[allow(clippy::wildcard_imports, reason = "the list below names each script")]

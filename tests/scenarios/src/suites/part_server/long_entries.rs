@@ -1,13 +1,13 @@
 //! Entries that are too long to be sent together.
 
 use super::{insist, leader_first};
-use harness::gateway_cluster::{GatewayLab, Workload};
 use harness::node::Node;
 use harness::run::Testbed;
 use harness::simulation::StepObserver;
+use harness::store::gateway_cluster::{GatewayLab, Workload};
 use harness::{Outcome, ensure};
 use kvraft::rsm::Stamp;
-use kvraft::store::{Command, Response};
+use kvraft_store::{Command, Response};
 use labrpc::{CrashPoint, NodeId, Persister, World};
 
 /// Without a limit, a message with the longest entries couldn't be decoded, and their receiver would never catch up. That takes

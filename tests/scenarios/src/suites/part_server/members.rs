@@ -1,9 +1,9 @@
 //! Servers that come and go.
 
 use super::{discard_entries, leader_first, lose_disk, may_vote, recover};
-use harness::gateway_cluster::{GatewayLab, Workload};
+use harness::store::gateway_cluster::{GatewayLab, Workload};
 use harness::{Outcome, ensure, fail};
-use kvraft::rsm::internal::{ChangeOutcome, ChangeRequest, WaitReason};
+use kvraft_engine::{ChangeOutcome, ChangeRequest, WaitReason};
 use labrpc::{CrashPoint, Network, NodeId};
 use raft::Term;
 use std::time::Duration;

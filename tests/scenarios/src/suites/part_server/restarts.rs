@@ -1,9 +1,9 @@
 //! Servers that restart, and don't have their whole state at once.
 
 use super::{discard_entries, insist, leader_first, recover, servers};
-use harness::gateway_cluster::{GatewayLab, Workload};
+use harness::store::gateway_cluster::{GatewayLab, Workload};
 use harness::{Outcome, ensure};
-use kvraft::store::{Command, Response};
+use kvraft_store::{Command, Response};
 use labgob::Bytes;
 use labrpc::{Network, NodeId};
 

@@ -1,10 +1,11 @@
 //! Servers that are updated one after the other.
 
 use super::{leader_first, recover, replace_disk, servers};
-use harness::gateway_cluster::{GatewayLab, Workload};
+use harness::store::gateway_cluster::{GatewayLab, Workload};
 use harness::{Outcome, ensure};
-use kvraft::rsm::{NoAnswer, Stamp};
-use kvraft::store::{Command, Expires, Response};
+use kvraft::rsm::Stamp;
+use kvraft_engine::NoAnswer;
+use kvraft_store::{Command, Expires, Response};
 use labrpc::{CrashPoint, NodeId, Persister};
 
 /// The level of the first release, which knows no keys that expire.

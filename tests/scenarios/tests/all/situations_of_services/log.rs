@@ -4,10 +4,8 @@
 
 use super::situation::{Kind, Known, Origin, Service, Stage};
 use kvraft::kv;
-use kvraft::rsm::{ClientId, Request, Seq, Service as _};
-use kvraft::store::Command;
+use kvraft::rsm::{ClientId, Command as Entry, Request, Seq, Service as _};
 use raft::Index;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use shardkv::{Phase, Store, StoreOp, shard_of};
 use shardmaster::{ConfigNum, Gid, Master, Op, Reply, SHARDS, Shard};
@@ -33,13 +31,17 @@ impl Call {
         Self { id, kind, shard: Shard::new(0), key: key.to_vec(), change: None }
     }
 
-    pub fn of_kv(request: &Request<Command>) -> Option<Self> {
-        Some(match &request.op {
-            Command::Get { key } => Self::new(request, Kind::Get, key),
-            Command::Put { key, .. } => Self::new(request, Kind::Put, key),
-            Command::Append { key, .. } => Self::new(request, Kind::Append, key),
-            _ => return None,
-        })
+    pub fn of_kv(request: &Request<kv::Op>) -> Self {
+        Self::of_op(request, &request.op)
+    }
+
+    fn of_op<O>(request: &Request<O>, op: &kv::Op) -> Self {
+        let kind = match op {
+            kv::Op::Get { .. } => Kind::Get,
+            kv::Op::Put { .. } => Kind::Put,
+            kv::Op::Append { .. } => Kind::Append,
+        };
+        Self::new(request, kind, op.key().as_bytes())
     }
 
     pub fn of_master(request: &Request<Op>) -> Self {
@@ -56,22 +58,9 @@ impl Call {
 
     pub fn of_group(request: &Request<StoreOp>) -> Option<Self> {
         let StoreOp::Client(op) = &request.op else { return None };
-        let kind = match op {
-            kv::Op::Get { .. } => Kind::Get,
-            kv::Op::Put { .. } => Kind::Put,
-            kv::Op::Append { .. } => Kind::Append,
-        };
         let shard = shard_of(op.key(), usize::from(SHARDS));
-        Some(Self { shard, ..Self::new(request, kind, op.key().as_bytes()) })
+        Some(Self { shard, ..Self::of_op(request, op) })
     }
-}
-
-/// A log entry of the reference.
-#[derive(Deserialize)]
-enum Entry<O> {
-    NoOp,
-    Client(Request<O>),
-    Internal(O),
 }
 
 fn decode<O: DeserializeOwned>(command: &[u8]) -> Entry<O> {
@@ -186,7 +175,7 @@ impl Log {
     fn decode(&mut self, at: Index, bytes: &[u8], executed: &Executed) -> Option<Call> {
         match self.service {
             Service::Kv => match decode(bytes) {
-                Entry::Client(request) => Call::of_kv(&request),
+                Entry::Client(request) => Some(Call::of_kv(&request)),
                 _ => None,
             },
             Service::Master => match decode(bytes) {

@@ -42,7 +42,7 @@ fn input<O, T>(
 
 fn kv_input(message: &KvMessage) -> Option<Input> {
     let rsm::Message::Client(message) = message else { return None };
-    input(message, Call::of_kv)
+    input(message, |request| Some(Call::of_kv(request)))
 }
 
 fn master_input(message: &ShardMessage) -> Option<Input> {

@@ -9,9 +9,10 @@
 use super::Work;
 use crate::envelope::Envelope;
 use crate::server::{Cx, Server};
-use crate::{Message, Service};
+use crate::{Hosted, Message};
 use labrpc::{Instant, NodeId};
-use raft::{Consensus, Index};
+use raft::Index;
+use raft::beyond::Extensions;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
@@ -159,7 +160,7 @@ impl Run {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns the progress of this server, or `None` unless it catches up with its leader.
     #[doc(hidden)]
     pub fn catch_up(&self) -> Option<CatchUp> {

@@ -3,10 +3,11 @@
 use super::window::Window;
 use super::{MAX_IN_PROGRESS, Manifest, PartMessage, REQUEST_TIMEOUT, SAVE_INTERVAL, Work};
 use crate::server::{Cx, Server};
-use crate::{Message, Service};
+use crate::{Hosted, Message};
 use labgob::Bytes;
 use labrpc::NodeId;
-use raft::{Consensus, LogId, Members};
+use raft::beyond::Extensions;
+use raft::{InstallSnapshot, LogId, Members};
 use serde::{Deserialize, Serialize};
 
 /// A fetch ends if this many requests in a row get no answer.
@@ -49,7 +50,7 @@ impl Fetch {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     pub(super) fn fetch(
         &mut self,
         cx: &mut Cx<'_, S, R>,
@@ -82,29 +83,26 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if self.config.part_bytes.is_none() {
             return true;
         }
-        if let Some(commit) = R::commit_in(message) {
-            self.parts.tracker.on_append(commit, cx.now);
+        match R::open(message) {
+            Some(raft::Message::AppendEntries(append)) => {
+                self.parts.tracker.on_append(append.commit, cx.now);
+                true
+            }
+            Some(raft::Message::InstallSnapshot(offer)) => self.accepts_snapshot(cx, from, offer),
+            _ => true,
         }
-        let mut list = R::replace_list(message, None);
-        let is_accepted = self.accepts_with(cx, from, message, &mut list);
-        if list.is_some() {
-            R::replace_list(message, list.as_ref());
-        }
-        is_accepted
     }
 
-    /// Does that for a message whose list of servers is apart. Whatever replaces the snapshot
-    /// replaces its list too.
-    fn accepts_with(
+    /// Does that for a snapshot. Whatever replaces it replaces its list of servers too.
+    fn accepts_snapshot(
         &mut self,
         cx: &mut Cx<'_, S, R>,
         from: NodeId,
-        message: &mut R::Message,
-        list: &mut Option<Members>,
+        offer: &mut InstallSnapshot,
     ) -> bool {
-        let Some((term, last, state)) = R::snapshot_in(message) else { return true };
+        let InstallSnapshot { term, last, state, members: list, .. } = offer;
         // Raft will not install a snapshot from an earlier leader.
-        if term < self.raft.status().term {
+        if *term < self.raft.status().term {
             return true;
         }
         if self.parts.lost_at.is_some() {

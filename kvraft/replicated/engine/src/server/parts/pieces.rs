@@ -1,11 +1,11 @@
 //! Cuts a long first part into pieces, which are saved, sent and loaded like other parts.
 //!
-//! A service that only has [`Service::save`] returns its whole state as the first part. Such a part
+//! A service that only has [`Hosted::save`] returns its whole state as the first part. Such a part
 //! can be longer than a message between servers. The pieces are put together again before the
 //! service loads them.
 
 use super::Manifest;
-use crate::Service;
+use crate::Hosted;
 use crate::mark::Mark;
 use labrpc::Persister;
 use std::borrow::Cow;
@@ -21,12 +21,12 @@ const FIRST_PIECES: usize = 64;
 /// Begins the first piece. The length of all pieces together follows, in 8 bytes.
 const MARK: &[u8; 8] = b"\xffpieces\n";
 
-/// Returns the [level](Service::level) that a program needs to load a saved state, whose first part
+/// Returns the [level](Hosted::level) that a program needs to load a saved state, whose first part
 /// this is.
 ///
 /// ```
-/// use kvraft::rsm::{Once, Service, level_of_state};
-/// let part = Once::new(kvraft::store::Store::default()).first_part();
+/// use kvraft_engine::{Hosted, Once, level_of_state};
+/// let part = Once::new(kvraft_store::Store::default()).first_part();
 /// assert_eq!(level_of_state(&part), 0);
 /// ```
 pub fn level_of_state(first_part: &[u8]) -> u16 {
@@ -91,7 +91,7 @@ pub struct Joiner {
 
 impl Joiner {
     /// Loads a whole state from a disk.
-    pub fn load_all<S: Service>(
+    pub fn load_all<S: Hosted>(
         service: &mut S,
         disk: &dyn Persister,
         Manifest { set, parts, .. }: Manifest,
@@ -131,7 +131,7 @@ impl Joiner {
     ///
     /// # Errors
     /// If the bytes are not a valid part.
-    pub fn load<S: Service>(
+    pub fn load<S: Hosted>(
         &mut self,
         service: &mut S,
         part: &[u8],
@@ -140,7 +140,7 @@ impl Joiner {
         let Some((part, is_first)) = self.join(part, is_first) else { return Ok(0) };
         let (level, part) = if is_first { Mark::STATE.split(&part) } else { (0, &part[..]) };
         if level <= service.level() {
-            if is_first && let Some(own) = (S::HOOKS.state_level)(service) {
+            if is_first && let Some(own) = service.state_level() {
                 *own = level;
             }
             service.load_part(part, is_first)?;

@@ -16,15 +16,16 @@
 use super::{Manifest, PartMessage, REQUEST_TIMEOUT, Work};
 use crate::server::Control;
 use crate::server::{Cx, Server};
-use crate::{Message, Service};
+use crate::{Hosted, Message};
 use labrpc::{Instant, NodeId};
-use raft::{Applied, Consensus, Index, LogId, Members};
+use raft::beyond::Extensions;
+use raft::{Applied, Index, LogId, Members};
 use std::time::Duration;
 
 /// How long a server that has lost its state waits until it stands for election.
 const CANDIDACY_DELAY: Duration = Duration::from_secs(5);
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns whether the server has no state, because parts of its snapshot are missing or
     /// damaged. It fetches a snapshot from another server.
     pub fn has_lost_state(&self) -> bool {

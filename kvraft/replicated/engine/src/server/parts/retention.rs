@@ -22,11 +22,12 @@
 
 use super::catch_up::Need;
 use super::{Manifest, Work};
-use crate::Service;
+use crate::Hosted;
 use crate::server::{Cx, Server};
 use labrpc::{Instant, NodeId, Persister, times};
 use litemap::LiteMap;
-use raft::{Consensus, Index, Members};
+use raft::beyond::Extensions;
+use raft::{Index, Members};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -100,7 +101,7 @@ impl Retention {
     }
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns whether the log has become so long that the server can't take more: clients write
     /// faster than the disk saves the state.
     pub fn is_behind(&self, disk: &dyn Persister) -> bool {

@@ -13,8 +13,7 @@
 //! term. Then one leader has created both, and a leader never changes its log.
 
 use crate::operator::error::BackupError;
-use kvraft_rsm::Manifest;
-use kvraft_rsm::internal::OfflineReplica;
+use kvraft_engine::{Manifest, OfflineReplica};
 use labrpc::{Disk, NodeId, Persister};
 use raft::{Index, LogId, Term};
 use runtime::internal::{Damage, JournalReader, Record};

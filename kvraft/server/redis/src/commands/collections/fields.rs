@@ -26,7 +26,7 @@ pub mod scanning;
 use super::places::Place;
 use crate::draft::db::{Db, Type, UNSORTED};
 use crate::draft::reply::Done;
-use kvraft_resp::parse_integer;
+use kvraft_host::resp::parse_integer;
 use kvraft_store::internal::calls::Rows;
 use labgob::Bytes;
 

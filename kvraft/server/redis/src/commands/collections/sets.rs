@@ -8,7 +8,7 @@ use crate::draft::words::{Options, all_if_zero, at_least, is, key_count, pop_cou
 use crate::entry::{Entry, read, write};
 use crate::errors::{MISSING_KEYS, SYNTAX_ERROR};
 use Operation::{Difference, Intersection, Union};
-use kvraft_resp::parse_integer;
+use kvraft_host::resp::parse_integer;
 use labgob::Bytes;
 use std::collections::BTreeSet;
 

@@ -9,7 +9,7 @@ use super::{Blocking, Waiters};
 use crate::hub::operations::{Next, OperationKind, Operations};
 use crate::hub::visits::{Answer, Question};
 use crate::mailbox::{Notifier, WaiterId};
-use kvraft_resp::Writer;
+use kvraft_host::resp::Writer;
 use kvraft_store::Store;
 use kvraft_store::internal::MAX_VISIT;
 use labrpc::Instant;

@@ -7,7 +7,7 @@ use crate::hub::operations::{OperationKind, Operations, call};
 use crate::hub::shares::{Place, Queue, Shares};
 use crate::internal_names::DEADLINES;
 use crate::mailbox::{OnceId, SharedMailbox, WaiterId};
-use kvraft_rsm::Stamp;
+use kvraft::rsm::Stamp;
 use kvraft_store::Command;
 use kvraft_store::internal::calls::{Call, Mode};
 use labgob::Bytes;

@@ -12,10 +12,10 @@ use crate::transfer::report::TransferReport;
 use crate::transfer::tally::Tally;
 use crate::transfer::target::{BATCH_BYTES, Target};
 use crate::transfer::wire::{Reply, command, exchange};
-use kvraft_resp::ErrorReply;
+use kvraft_engine::slots::{SLOTS, slot_of, slot_of_database};
+use kvraft_host::resp::ErrorReply;
 use kvraft_server::access::Access;
 use kvraft_server::admin::{links, operator::Operator};
-use kvraft_store::slots::{SLOTS, slot_of, slot_of_database};
 use kvraft_store::{MAX_VALUE, OVERHEAD};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
     use crate::Values;
     use crate::values::{Edit, Table};
-    use kvraft_rsm::Stamp;
+    use kvraft::rsm::Stamp;
 
     #[test]
     fn a_small_write_deletes_only_some_of_many_expired_keys() {

@@ -2,15 +2,16 @@
 
 use super::{begin_move, leader, move_slot, server, settle, start, until, without_clients};
 use crate::suites::background::set_links;
-use harness::group_cluster::{Answer, GroupLab, Order, Settings};
 use harness::script::Task;
+use harness::store::group_cluster::{Answer, GroupLab, Order, Settings};
 use harness::{Outcome, ensure, fail};
-use kvraft::handover::Phase;
-use kvraft::rsm::{self, ClientId, NoAnswer, OnceOp, Seq, SessionId, Stamp};
-use kvraft::slots::{Slot, slot_of};
-use kvraft::store::group::GroupOp;
-use kvraft::store::{Command, Expires, Response};
-use kvraft_groups::{Ask, Request};
+use kvraft::rsm::{self, ClientId, Seq, Stamp};
+use kvraft_engine::slots::{Slot, slot_of};
+use kvraft_engine::{NoAnswer, OnceOp, SessionId};
+use kvraft_store::group::GroupOp;
+use kvraft_store::handover::Phase;
+use kvraft_store::sharding::{Ask, Request};
+use kvraft_store::{Command, Expires, Response};
 use labrpc::{Network, NodeId};
 use std::time::Duration;
 

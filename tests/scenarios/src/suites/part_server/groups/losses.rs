@@ -5,14 +5,14 @@ use super::{
     without_clients,
 };
 use crate::suites::background::set_links;
-use harness::group_cluster::{GroupLab, Order};
+use harness::store::group_cluster::{GroupLab, Order};
 use harness::{Outcome, ensure};
-use kvraft::handover::Phase;
-use kvraft::slots::{SLOTS, slot_of};
-use kvraft::store::group::{GroupId, GroupOp};
-use kvraft::store::{Command, Response};
-use kvraft_groups::admin::{Admin, NoReply, Transport};
-use kvraft_groups::{Reply, Request};
+use kvraft_engine::slots::{SLOTS, slot_of};
+use kvraft_store::group::{GroupId, GroupOp};
+use kvraft_store::handover::Phase;
+use kvraft_store::sharding::admin::{Admin, NoReply, Transport};
+use kvraft_store::sharding::{Reply, Request};
+use kvraft_store::{Command, Response};
 use labrpc::{CrashPoint, Network};
 
 const LOSS: &str = "proof of a loss";

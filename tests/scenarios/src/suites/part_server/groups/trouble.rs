@@ -2,14 +2,14 @@
 
 use super::{begin_move, large_slot, leader, move_slot, server, settle, start, until};
 use super::{with_large_slot, without_clients};
-use harness::group_cluster::{GroupLab, LARGE};
 use harness::internal::reference;
+use harness::store::group_cluster::{GroupLab, LARGE};
 use harness::{Outcome, ensure};
-use kvraft::handover::Phase;
 use kvraft::rsm;
-use kvraft::slots::slot_of;
-use kvraft::store::group::UNANSWERED;
-use kvraft::store::{Command, Response};
+use kvraft_engine::slots::slot_of;
+use kvraft_store::group::UNANSWERED;
+use kvraft_store::handover::Phase;
+use kvraft_store::{Command, Response};
 use labrpc::{Network, NodeId};
 use std::time::Duration;
 
