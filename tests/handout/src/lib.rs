@@ -4,6 +4,7 @@
 
 mod course;
 mod folder;
+mod modules;
 mod packages;
 mod textbook;
 mod texts;

@@ -4,6 +4,7 @@
 //! solution stays out without an entry in any list.
 
 use crate::course::{Course, SOLUTIONS};
+use crate::modules::add_module;
 use crate::{Files, paths_below, read, read_text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -88,57 +89,6 @@ pub fn files(root: &Path, course: &Course) -> Result<Files, String> {
         files.insert(format!("{folder}/Cargo.toml"), manifest.to_string().into());
     }
     Ok(files)
-}
-
-/// Adds a file, and the modules that it declares. Their files are in `folder`.
-fn add_module(
-    root: &Path,
-    path: &str,
-    folder: &str,
-    is_on: &dyn Fn(&str) -> bool,
-    files: &mut Files,
-) -> Result<(), String> {
-    let text = read_text(root, path)?;
-    // The folder of an inline module, and whether the next declaration is compiled.
-    let (mut inline, mut is_compiled) = (String::new(), true);
-    for line in text.lines() {
-        if line == "}" {
-            inline.clear();
-        }
-        let code = line.trim_start();
-        if let Some(condition) = code.strip_prefix("#[cfg(") {
-            is_compiled &= is_met(condition, is_on);
-        } else if !code.starts_with("#[") && !code.starts_with("//") {
-            let declared = code
-                .split_once("mod ")
-                .filter(|(before, _)| before.is_empty() || before.starts_with("pub"));
-            let name = declared.map_or("", |(_, name)| name);
-            if let Some(name) = name.strip_suffix(';').filter(|_| is_compiled) {
-                let module = format!("{folder}/{inline}{name}");
-                add_module(root, &format!("{module}.rs"), &module, is_on, files)?;
-            } else if let Some(name) = name.strip_suffix(" {").filter(|_| code == line) {
-                inline = format!("{name}/");
-            }
-            // A module that isn't compiled ends at its brace.
-            is_compiled = is_compiled || inline.is_empty();
-        }
-        is_compiled |= line == "}";
-    }
-    files.insert(path.to_string(), text.into());
-    Ok(())
-}
-
-/// Evaluates what follows `#[cfg(`: a feature, `not` with a feature, or `any` with several. In other
-/// conditions, only the first feature counts. A hand-out has the code of all platforms, and no tests.
-fn is_met(condition: &str, is_on: &dyn Fn(&str) -> bool) -> bool {
-    if !condition.contains("feature") {
-        return !condition.contains("test");
-    }
-    let mut features = condition.split('"').skip(1).step_by(2);
-    if condition.starts_with("any(") {
-        return features.any(is_on);
-    }
-    features.next().is_some_and(|it| is_on(it) != condition.starts_with("not("))
 }
 
 impl Manifests {
