@@ -1,16 +1,10 @@
 //! Reads what people and their programs write into files and environment variables.
 
-/// Decodes a text. Programs on Windows may write UTF-16, or a mark at the beginning.
+/// Decodes UTF-8, or the UTF-16 that a byte order mark announces, as programs on Windows write it.
+/// It never guesses, because a wrong guess would change a password.
 pub fn decode(bytes: &[u8]) -> Option<String> {
-    let utf_16 = |number: fn([u8; 2]) -> u16| {
-        let numbers = bytes[2..].chunks_exact(2).map(|pair| number([pair[0], pair[1]]));
-        char::decode_utf16(numbers).collect::<Result<_, _>>().ok()
-    };
-    match bytes {
-        [0xff, 0xfe, ..] => utf_16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => utf_16(u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, text @ ..] | text => String::from_utf8(text.to_vec()).ok(),
-    }
+    let (text, _, is_damaged) = encoding_rs::UTF_8.decode(bytes);
+    (!is_damaged).then(|| text.into_owned())
 }
 
 /// Returns advice for a text that isn't valid TOML, if an editor doesn't show the likely cause.
@@ -40,5 +34,22 @@ pub fn warn_of_odd_password(password: &str, name: &str) {
         log::warn!("{name} begins or ends with {odd:?}. Clients must send that too");
     } else if password.contains(['\r', '\n']) {
         log::warn!("{name} has several lines. Clients must send them all");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_utf_8_or_has_a_byte_order_mark() {
+        for bytes in
+            [&b"\xc3\xa4"[..], b"\xef\xbb\xbf\xc3\xa4", b"\xff\xfe\xe4\0", b"\xfe\xff\0\xe4"]
+        {
+            assert_eq!(decode(bytes).as_deref(), Some("ä"), "{bytes:?}");
+        }
+        for bytes in [&b"\xe4"[..], b"\xff\xfea\0b", b"\xfe\xff\xd8\0"] {
+            assert_eq!(decode(bytes), None, "{bytes:?}");
+        }
     }
 }

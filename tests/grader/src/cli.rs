@@ -272,13 +272,14 @@ fn part_names(values: &[String]) -> Result<Vec<&str>, String> {
 
 fn hidden_seeds(path: &Path) -> Result<Vec<u64>, String> {
     const ADVICE: &str = "write one large random number in each line";
-    let text = if path == Path::new("-") {
-        let mut bytes = Vec::new();
+    let mut bytes = Vec::new();
+    if path == Path::new("-") {
         io::stdin().read_to_end(&mut bytes).map_err(cannot_use(path))?;
-        table::decode(&bytes).map_err(cannot_use(path))?
     } else {
-        table::read(path)?
-    };
+        bytes = std::fs::read(path).map_err(cannot_use(path))?;
+    }
+    // A comment may be in any encoding. Elsewhere, a damaged character makes its line invalid.
+    let text = table::with_plain_line_ends(&encoding_rs::UTF_8.decode(&bytes).0);
     let name = path.display();
     let seeds = Seeds::parse(&text).map_err(|why| format!("{name}: {why}; {ADVICE}"))?;
     if seeds.is_empty() {

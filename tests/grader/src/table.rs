@@ -1,6 +1,8 @@
 //! Reads the text files and tables that teachers download or type, and keeps formulas out of the
 //! tables that the grader writes.
 
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
+use encoding_rs::{Encoding, UTF_8};
 use std::fs;
 use std::path::Path;
 
@@ -22,69 +24,41 @@ impl Row {
     }
 }
 
-/// The characters of the bytes 0x80 to 0x9f in Windows-1252. All other bytes equal their code.
-const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
-
-/// Reads a file and [decodes](decode) it. The error names the file.
+/// Reads a sheet and [decodes](decode) it. The error names the file.
 pub fn read(path: &Path) -> Result<String, String> {
     let name = path.display();
     let bytes = fs::read(path).map_err(|error| format!("can't use {name}: {error}"))?;
-    let text = decode(&bytes).map_err(|why| format!("{name}: {why}"))?;
-    if encoding(&bytes) == Encoding::Windows1252 {
-        eprintln!("note: {name} is read as Windows-1252: if names look wrong, save it as UTF-8");
+    let (text, encoding) = decode(&bytes).map_err(|why| format!("{name}: {why}"))?;
+    if encoding != UTF_8 && Encoding::for_bom(&bytes).is_none() {
+        let guess = encoding.name();
+        eprintln!("note: {name} is read as {guess}: if names look wrong, save it as UTF-8");
     }
     Ok(text)
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Encoding {
-    Utf8,
-    Utf16Little,
-    Utf16Big,
-    /// Excel's plain "CSV" in Western Europe and America.
-    Windows1252,
-}
-
-fn encoding(bytes: &[u8]) -> Encoding {
-    match bytes {
-        [0xff, 0xfe, ..] | [_, 0, ..] => Encoding::Utf16Little,
-        [0xfe, 0xff, ..] | [0, _, ..] => Encoding::Utf16Big,
-        [0xef, 0xbb, 0xbf, ..] => Encoding::Utf8,
-        _ if str::from_utf8(bytes).is_ok() => Encoding::Utf8,
-        _ => Encoding::Windows1252,
+/// Decodes a sheet, and returns its encoding too. Without a byte order mark, that is a guess.
+pub fn decode(bytes: &[u8]) -> Result<(String, &'static Encoding), String> {
+    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
+    detector.feed(bytes, true);
+    // This domain favours Windows-1252. Without it, `Anaïs` would be taken for a Baltic name.
+    let guess = detector.guess(Some(b"edu"), Utf8Detection::Allow);
+    let (text, encoding, is_damaged) = guess.decode(bytes);
+    if text.contains('\0') {
+        let what = "a workbook, an archive, or UTF-16 without a byte order mark";
+        return Err(format!("this is {what}: save it as CSV UTF-8"));
     }
-}
-
-/// Decodes a text. The result has no byte order mark, and its lines end with `\n`.
-pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    if let [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] = bytes {
-        return Err("this is a workbook or an archive, not text: save it as CSV UTF-8".into());
+    let text = with_plain_line_ends(&text);
+    if is_damaged {
+        let valid = text.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default();
+        let (line, name) = (valid.split('\n').count(), encoding.name());
+        return Err(format!("line {line} is damaged {name}: download or save the file again"));
     }
-    let text = match encoding(bytes) {
-        Encoding::Utf16Little => utf16(bytes, u16::from_le_bytes)?,
-        Encoding::Utf16Big => utf16(bytes, u16::from_be_bytes)?,
-        Encoding::Windows1252 => bytes.iter().copied().map(windows_1252).collect(),
-        Encoding::Utf8 => String::from_utf8(bytes.to_vec()).map_err(|error| {
-            let valid = &bytes[..error.utf8_error().valid_up_to()];
-            let line = valid.split(|it| *it == b'\n').count();
-            format!("line {line} is damaged UTF-8: download or save the file again")
-        })?,
-    };
-    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"))
+    Ok((text, encoding))
 }
 
-fn windows_1252(byte: u8) -> char {
-    let special = byte.checked_sub(0x80).and_then(|at| WINDOWS_1252.chars().nth(at.into()));
-    special.unwrap_or(byte.into())
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let (pairs, rest) = bytes.as_chunks();
-    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-    match String::from_utf16(&units) {
-        Ok(text) if rest.is_empty() => Ok(text),
-        _ => Err("this is damaged UTF-16: save the file as UTF-8 (CSV UTF-8)".into()),
-    }
+/// Ends each line with `\n`.
+pub fn with_plain_line_ends(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
 /// Splits a [decoded](decode) text into rows, and drops the empty ones.
@@ -159,17 +133,31 @@ mod tests {
 
     #[test]
     fn encodings_and_line_ends_give_the_same_text() {
-        for text in ["ä,1\nb\n", "\u{feff}ä,1\r\nb\r\n", "ä,1\rb\r"] {
-            let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-            let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-            for bytes in [text.as_bytes(), &little, &big] {
-                assert_eq!(decode(bytes).unwrap(), "ä,1\nb\n", "{bytes:?}");
+        for text in ["ä,1\nb\n", "ä,1\r\nb\r\n", "ä,1\rb\r"] {
+            let marked = format!("\u{feff}{text}");
+            let little: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let big: Vec<u8> = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+            for bytes in [text.as_bytes(), marked.as_bytes(), &little, &big] {
+                assert_eq!(decode(bytes).unwrap().0, "ä,1\nb\n", "{bytes:?}");
             }
         }
-        assert_eq!(decode(b"a\xe4\x80\x8a\x9f\xa0").unwrap(), "aä€ŠŸ\u{a0}");
         assert!(decode(b"\xef\xbb\xbfa\n\xe4").unwrap_err().starts_with("line 2 is damaged"));
-        assert!(decode(b"PK\x03\x04").unwrap_err().contains("save it as CSV"));
+        assert!(decode(b"PK\x03\x04\x14\0").unwrap_err().contains("save it as CSV"));
+        assert!(decode(b"a\0b\0").unwrap_err().contains("without a byte order mark"));
         assert!(decode(b"\xff\xfea").unwrap_err().contains("damaged UTF-16"));
+    }
+
+    #[test]
+    fn names_in_a_legacy_encoding_come_out_right() {
+        let sheet = |names: &[u8]| decode(&[b"Name,Grade\n", names, b",10"].concat()).unwrap().0;
+        let gbk = b"\xd5\xc5\xce\xb0,9\n\xcd\xf5\xb7\xbc,8\n\xc0\xee\xc4\xc8";
+        assert_eq!(sheet(gbk), "Name,Grade\n张伟,9\n王芳,8\n李娜,10");
+        for name in ["Jörg Müller", "José Muñoz", "Søren Ågård", "Anaïs", "João", "Zoë Weiß"]
+        {
+            let bytes: Vec<_> = name.chars().map(|it| u8::try_from(it).unwrap()).collect();
+            assert_eq!(sheet(&bytes), format!("Name,Grade\n{name},10"));
+        }
+        assert!(sheet(b"O\x92Neil paid 5 \x80").contains("O’Neil paid 5 €"));
     }
 
     #[test]

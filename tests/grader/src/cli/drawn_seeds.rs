@@ -3,11 +3,11 @@
 
 use super::cannot_use;
 use crate::seeds::Seeds;
-use crate::{private, saved_grades, table};
+use crate::{private, saved_grades};
 use std::fmt::Write;
 use std::hash::BuildHasher;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// All seeds have ten digits, so that none is public.
 const SMALLEST: u64 = 1_000_000_000;
@@ -21,7 +21,8 @@ fn load(out: &Path) -> Result<Vec<u64>, String> {
     if !path.exists() {
         return Ok(Vec::new());
     }
-    Seeds::parse(&table::read(&path)?).map_err(cannot_use(&path))
+    let text = fs::read_to_string(&path).map_err(cannot_use(&path))?;
+    Seeds::parse(&text).map_err(cannot_use(&path))
 }
 
 /// Returns the seeds of earlier runs with the same `--out`, and as many new ones as are missing.

@@ -81,7 +81,7 @@ fn results(sources: &[Source]) -> Vec<Scored> {
 
 fn fill(names: &[&str], sheet: &[u8], column: Option<&str>) -> Result<Filled, String> {
     let sources = export(names);
-    Ok(Sheet::parse(&table::decode(sheet)?, column, &sources)?.fill(&results(&sources)))
+    Ok(Sheet::parse(&table::decode(sheet)?.0, column, &sources)?.fill(&results(&sources)))
 }
 
 fn lines(filled: &Filled) -> Vec<&str> {
