@@ -4,11 +4,12 @@
 
 use crate::record::Record;
 use crate::stacks;
+use ::process::child::wait;
 use harness::panics::PANIC;
 use harness::{ENDLESS, Failure, Outcome};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fmt::Display;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
@@ -16,6 +17,12 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{self, Command};
 use std::time::Duration;
+
+/// A process may use this much CPU time. The course gives each test as long by the clock.
+pub const MAX_CPU: Duration = Duration::from_secs(120);
+
+/// A process that has stopped answering gets this much time to end.
+const END_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A step that takes this much CPU time counts as an endless loop.
 const STEP_CPU: Duration = Duration::from_secs(3);
@@ -42,6 +49,8 @@ pub struct Child {
     buffer: Vec<u8>,
     /// The folder of the solution's code.
     sources: PathBuf,
+    /// The CPU time of a process that has been waited for. Its clock is gone by then.
+    final_cpu: Option<Duration>,
 }
 
 /// Reads and writes for as long as the process works within its limit.
@@ -95,14 +104,28 @@ pub fn broken_protocol(why: impl Display) -> Failure {
     Failure::new("protocol", format!("breaks the protocol: {why}"))
 }
 
-/// Returns the CPU time of a process's threads. Only Linux tells it; elsewhere it is 0.
+/// Returns the CPU time of a process that hasn't been waited for, with that of its ended threads.
+#[cfg(target_os = "linux")]
 fn cpu_time(pid: u32) -> Duration {
-    let mut nanos = 0;
-    for thread in fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten() {
-        let figures = fs::read_to_string(thread.path().join("schedstat")).unwrap_or_default();
-        nanos += figures.split(' ').next().and_then(|it| it.parse().ok()).unwrap_or(0);
-    }
-    Duration::from_nanos(nanos)
+    let clock = nix::time::clock_getcpuclockid(nix::unistd::Pid::from_raw(pid.cast_signed()));
+    clock.and_then(nix::time::clock_gettime).map_or(Duration::ZERO, Duration::from)
+}
+
+/// Only Linux tells the CPU time of another process.
+#[cfg(not(target_os = "linux"))]
+fn cpu_time(_pid: u32) -> Duration {
+    Duration::ZERO
+}
+
+/// Has the kernel kill a process soon after [`MAX_CPU`]. Otherwise an endless loop would go on if
+/// golab is killed first.
+#[cfg(target_os = "linux")]
+fn limit_cpu_time(process: &process::Child) {
+    use rustix::process::{Resource, Rlimit, prlimit};
+    let seconds = Some(MAX_CPU.as_secs() + 10);
+    let limit = Rlimit { current: seconds, maximum: seconds };
+    // This fails if the process has inherited a lower limit.
+    let _ = prlimit(Some(Pid::from_child(process)), Resource::Cpu, limit);
 }
 
 impl Child {
@@ -113,9 +136,19 @@ impl Child {
         let printed = tempfile::Builder::new().append(true).tempfile()?.into_file();
         command.stdin(OwnedFd::from(theirs.try_clone()?)).stdout(OwnedFd::from(theirs));
         let process = command.stderr(printed.try_clone()?).spawn()?;
+        #[cfg(target_os = "linux")]
+        limit_cpu_time(&process);
         let connection = Connection { socket, pid: process.id(), cpu: None, idle_looks: 0 };
         let input = BufReader::with_capacity(16 << 10, connection);
-        Ok(Self { process, input, printed, taken: 0, buffer: Vec::new(), sources: sources.into() })
+        Ok(Self {
+            process,
+            input,
+            printed,
+            taken: 0,
+            buffer: Vec::new(),
+            sources: sources.into(),
+            final_cpu: None,
+        })
     }
 
     /// Adds a record that has no answer. It leaves with the next event.
@@ -175,16 +208,14 @@ impl Child {
         }
     }
 
-    /// Gives the process half a minute to end, and describes how it has ended.
+    /// Waits for the process, and describes how it has ended.
     fn wait_for_end(&mut self) -> String {
-        for _ in 0..3_000 {
-            if let Ok(Some(status)) = self.process.try_wait() {
-                return status.to_string();
-            }
-            #[allow(clippy::disallowed_methods, reason = "this waits for a real process")]
-            std::thread::sleep(Duration::from_millis(10));
+        self.final_cpu = Some(self.cpu_time());
+        let _ = wait(&mut self.process, END_TIMEOUT, || None);
+        match self.process.try_wait() {
+            Ok(Some(status)) => status.to_string(),
+            _ => "it has closed its output".to_string(),
         }
-        "it has closed its output".to_string()
     }
 
     /// Returns what the process has printed since the last call, or the end of that.
@@ -209,9 +240,7 @@ impl Child {
     }
 
     pub fn cpu_time(&self) -> Duration {
-        // The figures of a process that has hung are gone by now.
-        let (_, last_seen) = self.input.get_ref().cpu.unwrap_or_default();
-        cpu_time(self.process.id()).max(last_seen)
+        self.final_cpu.unwrap_or_else(|| cpu_time(self.process.id()))
     }
 }
 
@@ -219,5 +248,39 @@ impl Drop for Child {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use rustix::time::{ClockId, clock_gettime};
+
+    /// Runs a script that ends in its first step.
+    fn run(script: &str) -> (Child, Failure) {
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", &format!("read event; {script}")]);
+        let mut child = Child::start(command, Path::new("")).unwrap();
+        let failure = child.step(0, &Record::new("boot")).unwrap_err();
+        (child, failure)
+    }
+
+    #[test]
+    fn the_kernel_limits_the_cpu_time() {
+        let (_, failure) = run("ulimit -H -t >&2; exit 3");
+        assert_eq!(failure.facts, "has ended (exit status: 3). Its last output:\n130");
+    }
+
+    #[test]
+    fn the_cpu_time_of_an_ended_process_counts() {
+        assert!(run("exit").0.cpu_time() > Duration::ZERO);
+    }
+
+    #[test]
+    fn the_cpu_time_of_an_ended_thread_counts() {
+        const WORK: Duration = Duration::from_millis(100);
+        let used = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
+        std::thread::scope(|scope| scope.spawn(|| while used() < WORK {}).join().unwrap());
+        assert!(cpu_time(process::id()) >= WORK);
     }
 }

@@ -1,7 +1,7 @@
 //! A node whose code runs in another process. It handles what all roles have: calls, the disk, the
 //! timer and printed lines.
 
-use crate::child::{Child, broken_protocol};
+use crate::child::{Child, MAX_CPU, broken_protocol};
 use crate::disk;
 use crate::message::Message;
 use crate::record::Record;
@@ -26,9 +26,6 @@ pub const EPOCH: u64 = 1_767_225_600_000_000_000;
 
 /// Timers fire at most once in this time, as Go's do on an idle Linux.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
-
-/// A process may use this much CPU time. The course gives each test as long by the clock.
-const MAX_CPU: Duration = Duration::from_secs(120);
 
 /// After this many steps, the CPU time is checked, and what was printed is dropped.
 const STEPS_PER_CHECK: u64 = 1024;

@@ -95,7 +95,8 @@ impl Program {
         let child = command.spawn().map_err(|error| {
             io::Error::new(error.kind(), format!("cannot run {}: {error}", self.file.display()))
         })?;
-        Guard { child, is_group: false }.wait(limits, || None)
+        let mut guard = Guard { child, is_group: false };
+        wait(&mut guard.child, limits.real, || None)
     }
 }
 
@@ -161,7 +162,7 @@ fn run_and_read(
         let _ = stdin.write_all(input);
         drop(stdin);
         let mut idle = IdleDetector::of(&child.child);
-        let end = child.wait(limits, || {
+        let end = wait(&mut child.child, limits.real, || {
             let too_much = too_much.load(Ordering::Relaxed).then_some(End::TooMuchOutput);
             too_much.or_else(|| (single_process && idle.is_idle()).then_some(End::Idle))
         });
@@ -231,31 +232,34 @@ impl IdleDetector {
     }
 }
 
+/// Waits until a program ends, `timeout` has passed, or `stop` returns a reason to kill it. It
+/// doesn't kill the program.
+pub fn wait(
+    child: &mut Child,
+    timeout: Duration,
+    mut stop: impl FnMut() -> Option<End>,
+) -> io::Result<End> {
+    let (began, mut pause) = (Stopwatch::now(), POLL.0);
+    loop {
+        if let Some(status) = child.try_wait()? {
+            return Ok(end(status));
+        }
+        if let Some(end) = stop() {
+            return Ok(end);
+        }
+        if began.elapsed() > timeout {
+            return Ok(End::OutOfTime);
+        }
+        #[allow(clippy::disallowed_methods, reason = "a real program takes real time")]
+        thread::sleep(pause);
+        pause = (2 * pause).min(POLL.1);
+    }
+}
+
 /// Kills the program when dropped, together with its process group if it leads one.
 struct Guard {
     child: Child,
     is_group: bool,
-}
-
-impl Guard {
-    /// Waits until the program ends, reaches a limit, or `stop` returns a reason to kill it.
-    fn wait(&mut self, limits: Limits, mut stop: impl FnMut() -> Option<End>) -> io::Result<End> {
-        let (began, mut pause) = (Stopwatch::now(), POLL.0);
-        loop {
-            if let Some(status) = self.child.try_wait()? {
-                return Ok(end(status));
-            }
-            if let Some(end) = stop() {
-                return Ok(end); // `drop` kills the program.
-            }
-            if began.elapsed() > limits.real {
-                return Ok(End::OutOfTime);
-            }
-            #[allow(clippy::disallowed_methods, reason = "a real program takes real time")]
-            thread::sleep(pause);
-            pause = (2 * pause).min(POLL.1);
-        }
-    }
 }
 
 impl Drop for Guard {

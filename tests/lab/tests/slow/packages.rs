@@ -38,11 +38,11 @@ const BUILDS_ON: &[(&str, &[&str])] = &[
     ("textbook", &["lab"]),
     ("sharded", &["lab"]),
     ("designs", &["lab"]),
-    ("golab", &["lab"]),
+    ("process", &[]),
+    ("golab", &["lab", "process"]),
     // Tools.
     ("support", &["labgob"]),
     ("manual", &[]),
-    ("process", &[]),
     ("protocols", &["labrpc"]),
     ("handout", &["labgob"]),
     ("judge", &["scenarios"]),
