@@ -1,14 +1,17 @@
 //! Compiles a lab with the user's Go. An overlay replaces files during the build, so that neither
 //! the repository nor Go changes.
 
-use crate::course::{Course, Lab, go_files, read_package, read_source, without_comments};
-use crate::edits::{ADDED, EDITED, GO_VERSIONS};
+use crate::course::{Course, Lab, files_in};
+use crate::edits::{ADDED, EDITED};
+use crate::syntax::{File, Method, Type, go_files, read_source, write};
+use crate::toolchain::{self, Toolchain, run};
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::fmt::Write;
 use std::fs;
-use std::io::{ErrorKind, IsTerminal};
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
 /// The package of the program, which exists only in the overlay.
 const DRIVER: &str = "golab_driver";
@@ -77,10 +80,6 @@ impl Overlay {
     }
 }
 
-fn write(file: &Path, text: &str) -> Result<(), String> {
-    fs::write(file, text).map_err(|it| format!("cannot write {}: {it}", file.display()))
-}
-
 /// Compiles the program of a lab in the folder `scratch`, and returns its path.
 pub fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathBuf, String> {
     let package = course.package(lab);
@@ -140,10 +139,7 @@ fn explain(package: &str, message: &str) -> String {
 }
 
 fn go(course: &Course) -> Command {
-    let mut go = Command::new("go");
-    go.current_dir(&course.sources).env("PWD", &course.sources);
-    // An overlay can't change a toolchain that Go has downloaded.
-    go.env("GOTOOLCHAIN", "local").env("CGO_ENABLED", "0");
+    let mut go = toolchain::go(&course.sources);
     if !course.sources.ancestors().any(|it| it.join("go.mod").is_file()) {
         go.env("GO111MODULE", "off");
         if course.import_prefix.is_empty() {
@@ -153,38 +149,15 @@ fn go(course: &Course) -> Command {
     go
 }
 
-fn run(go: &mut Command) -> Result<Output, String> {
-    go.output().map_err(|error| match error.kind() {
-        ErrorKind::NotFound => format!("`go` is not on the PATH; install {}", supported_versions()),
-        _ => format!("cannot start `go`: {error}"),
-    })
-}
-
-fn supported_versions() -> String {
-    let (oldest, newest) = GO_VERSIONS.into_inner();
-    format!("Go 1.{oldest} to 1.{newest} from https://go.dev/dl")
-}
-
 fn change_go(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
-    let output = run(go(course).args(["env", "GOROOT", "GOVERSION"]))?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    let Some((root, version)) = text.split_once('\n').filter(|_| output.status.success()) else {
-        return Err(format!("`go env` failed: {}", String::from_utf8_lossy(&output.stderr).trim()));
-    };
-    let version = version.trim();
-    let unsupported = |why: &str| format!("{version} {why}; install {}", supported_versions());
-    let minor =
-        version.strip_prefix("go1.").and_then(|it| it.split(|c: char| !c.is_ascii_digit()).next());
-    if minor.and_then(|it| it.parse::<u32>().ok()).is_none_or(|it| it < *GO_VERSIONS.start()) {
-        return Err(unsupported("is too old for golab"));
-    }
-    let sources = Path::new(root).join("src");
+    let go = Toolchain::find(&course.sources)?;
+    let sources = go.root.join("src");
     for (file, edits) in EDITED {
         let mut source = read_source(&sources.join(file))
-            .map_err(|it| unsupported(&format!("is unknown to golab ({it})")))?;
+            .map_err(|it| go.unsupported(&format!("is unknown to golab ({it})")))?;
         for edit in edits {
             source = edit.apply(&source).map_err(|text| {
-                unsupported(&format!("is unknown to golab (it looks for {text:?} in {file})"))
+                go.unsupported(&format!("is unknown to golab (it looks for {text:?} in {file})"))
             })?;
         }
         overlay.put(sources.join(file), &source)?;
@@ -199,27 +172,36 @@ fn restore(file: &Path, what: &str) -> String {
     format!("{} has no {what}; restore the course's version of this file", file.display())
 }
 
-fn change_labrpc(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
-    const CALL: &str = " *ClientEnd) Call(";
-    let file = course.sources.join("labrpc/labrpc.go");
-    let source = read_source(&file)?;
-    if !source.contains(CALL) {
-        return Err(restore(&file, "method ClientEnd.Call"));
+/// Returns the path and the syntax of a file that the course provides.
+fn provided<'a>(course: &'a Course, name: &str) -> Result<(PathBuf, &'a File), String> {
+    let path = course.sources.join(name);
+    match course.files.get(Path::new(name)) {
+        Some(File { error: Some(error), .. }) => Err(error.clone()),
+        Some(file) => Ok((path, file)),
+        None => Err(format!("cannot read {}; restore the course's file", path.display())),
     }
-    overlay.put(file, &source.replace(CALL, " *ClientEnd) golabUnusedCall("))?;
+}
+
+fn change_labrpc(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
+    let (path, file) = provided(course, "labrpc/labrpc.go")?;
+    let call = file.methods.iter().find(|it| it.receiver == "ClientEnd" && it.name == "Call");
+    let call = call.ok_or_else(|| restore(&path, "method ClientEnd.Call"))?;
+    let mut changed = file.source.clone();
+    changed.insert_str(call.name_at, "golabUnused");
+    overlay.put(path, &changed)?;
     overlay.put(course.sources.join("labrpc/golab.go"), include_str!("../go/added/labrpc.go"))
 }
 
 fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
     let folder = course.sources.join(course.persister_package());
-    let file = folder.join("persister.go");
-    let source = read_source(&file)?;
+    let (path, file) = provided(course, &format!("{}/persister.go", course.persister_package()))?;
     // An unexported method that this file calls may do only half of a `Save`.
     let is_whole =
-        |name: &str| name.starts_with(char::is_uppercase) || !source.contains(&format!(".{name}("));
-    let changed = with_first_statement(&source, "Persister", is_whole, "defer golabLook()");
-    if !changed.contains("golabLook") {
-        return Err(restore(&file, "methods of Persister"));
+        |it: &Method| it.name.starts_with(char::is_uppercase) || !file.calls.contains(&it.name);
+    let changed = file
+        .with_first_statement(|it| it.receiver == "Persister" && is_whole(it), "defer golabLook()");
+    if changed == file.source {
+        return Err(restore(&path, "methods of Persister"));
     }
     let mut name = "package raft";
     if course.year >= 2025 {
@@ -238,87 +220,45 @@ fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String
     }
     let added = include_str!("../go/added/persister.go").replace("package persister", name);
     overlay.put(folder.join("golab.go"), &added)?;
-    overlay.put(file, &changed)
+    overlay.put(path, &changed)
 }
 
 /// Makes up for the one process in which the course runs all servers and clerks.
 fn change_solution(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {
     let controller = course.package(Lab::Controller);
-    for entry in fs::read_dir(&course.sources).into_iter().flatten().flatten() {
-        let (folder, package) = (entry.path(), read_package(&entry.path()));
-        let skips_queries = lab == Lab::Shards && entry.file_name() == controller;
-        if skips_queries {
+    for (path, file) in course.files.iter().filter(|(_, it)| it.error.is_none()) {
+        let folder = path.parent().unwrap_or(path);
+        let mut changed = file.source.clone();
+        let is_query = |it: &Method| it.receiver == "Clerk" && it.name == "Query";
+        if lab == Lab::Shards && folder == Path::new(controller) {
             let added = include_str!("../go/added/controller.go");
-            let name = package.split_whitespace().nth(1).unwrap_or(controller);
-            let added = added.replace("package controller", &format!("package {name}"));
-            overlay.put(folder.join("golab.go"), &added)?;
+            let added = added.replace("package controller", &format!("package {}", file.package));
+            overlay.put(course.sources.join(folder).join("golab.go"), &added)?;
+            changed =
+                file.with_first_statement(is_query, "if golabSkipsQuery() { return Config{} }");
         }
-        for file in go_files(&folder) {
-            // If Go needs this file, it reports the error.
-            let Ok(source) = read_source(&file) else { continue };
-            let mut changed = with_early_types(&source, &package);
-            if skips_queries {
-                let skip = "if golabSkipsQuery() { return Config{} }";
-                changed = with_first_statement(&changed, "Clerk", |name| name == "Query", skip);
-            }
-            if changed.trim_end() != source.trim_end() {
-                overlay.put(file, &changed)?;
-            }
+        changed += &early_types(file, &files_in(&course.files, folder));
+        if changed != file.source {
+            overlay.put(course.sources.join(path), &changed)?;
         }
     }
     Ok(())
 }
 
-/// Registers a file's types with gob when the process starts. In the course, a restarted server
-/// or a clerk can decode a type because another server has registered it.
-fn with_early_types(source: &str, package: &str) -> String {
-    let mut changed = source.to_string();
-    for line in without_comments(source).lines().map(str::trim) {
-        let Some(("gob" | "labgob", value)) = line.split_once(".Register(") else { continue };
-        let Some(name) = value.trim_start_matches('&').strip_suffix("{})") else { continue };
-        let is_name = name.chars().all(|it| it.is_alphanumeric() || matches!(it, '_' | '.'));
-        let is_global = name.contains('.')
-            || package.contains(&format!("\ntype {name} "))
-            || package.contains(&format!("\n\t{name} struct"));
+/// Returns code that registers a file's types with gob when the process starts. In the course, a
+/// restarted server or a clerk can decode a type because another server has registered it.
+fn early_types(file: &File, package: &[&File]) -> String {
+    let mut code = String::new();
+    for Type { codec, name, is_pointer } in &file.registered {
         // Go panics if both calls run, so one of them is unused.
-        let has_both_forms =
-            ["", "&"].iter().all(|it| package.contains(&format!("Register({it}{name}{{")));
-        if is_name && is_global && !has_both_forms {
-            changed.extend(["\nfunc init() { ", line, " }\n"]);
+        let mut all = package.iter().flat_map(|it| &it.registered);
+        let has_both_forms = all.any(|it| it.name == *name && it.is_pointer != *is_pointer);
+        if !has_both_forms {
+            let value = if *is_pointer { "new" } else { "*new" };
+            let _ = write!(code, "\nfunc init() {{ {codec}.Register({value}({name})) }}\n");
         }
     }
-    changed
-}
-
-/// Adds a statement to the methods of a type whose names are chosen. All lines keep their numbers.
-fn with_first_statement(
-    source: &str,
-    receiver: &str,
-    is_chosen: impl Fn(&str) -> bool,
-    statement: &str,
-) -> String {
-    let mut changed = String::new();
-    for line in source.lines() {
-        // A parameter can have the type `interface{}`.
-        let mut ends = line.match_indices('{').map(|(at, _)| at + 1);
-        if method_name(line, receiver).is_some_and(&is_chosen)
-            && let Some(body) = ends.find(|at| !line[*at..].starts_with('}'))
-        {
-            changed.extend([&line[..body], statement, ";", &line[body..]]);
-        } else {
-            changed += line;
-        }
-        changed.push('\n');
-    }
-    changed
-}
-
-/// Returns the name of the method that begins in this line, if it belongs to the type `receiver`.
-fn method_name<'a>(line: &'a str, receiver: &str) -> Option<&'a str> {
-    let (before, after) =
-        line.strip_prefix("func")?.trim_start().strip_prefix('(')?.split_once(')')?;
-    let (name, _parameters) = after.split_once('(')?;
-    (before.trim_end().rsplit([' ', '*']).next() == Some(receiver)).then_some(name.trim())
+    code
 }
 
 fn add_driver(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {

@@ -1,6 +1,7 @@
 //! Recognises a course repository: its year, its packages, and which labs are written.
 
-use std::fs;
+use crate::syntax::{self, File, go_files, read_source};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// A part of the course with a program of its own, so that an error in one doesn't stop the others.
@@ -36,11 +37,13 @@ pub struct Course {
     pub import_prefix: String,
     /// Whether the tests call `CondInstallSnapshot`. Some students have put that into later years.
     pub has_conditional_install: bool,
+    /// The files of all packages, without tests, by their paths in `sources`.
+    pub files: BTreeMap<PathBuf, File>,
 }
 
 impl Course {
     /// Looks for the packages in a folder, in its `src`, and in the folders above it.
-    pub fn find(folder: &Path) -> Result<Self, String> {
+    pub fn find(folder: &Path, scratch: &Path) -> Result<Self, String> {
         let has_raft = |it: &PathBuf| {
             ["raft", "raft1"].iter().any(|raft| it.join(raft).join("raft.go").is_file())
         };
@@ -60,17 +63,23 @@ impl Course {
                 return Err(unknown(&format!("has no package {package}")));
             }
         }
-        let config =
-            without_comments(&read_source(&sources.join("raft/config.go")).unwrap_or_default());
-        let year = year_of(&sources, &config);
-        let raft = read_package(&sources.join(if year < 2025 { "raft" } else { "raft1" }));
-        let Some(import_prefix) = import_prefix(&raft) else {
-            return Err(unknown("has a Raft that doesn't import labrpc"));
+        let files = syntax::parse(&sources, scratch)?;
+        let config = files.get(Path::new("raft/config.go"));
+        let year = year_of(&sources, config);
+        let raft = files_in(&files, if year < 2025 { "raft" } else { "raft1" });
+        let mut imports = raft.iter().flat_map(|it| &it.imports);
+        let Some(import_prefix) = imports.find_map(|it| it.strip_suffix("labrpc")) else {
+            let error = raft.iter().find_map(|it| it.error.clone());
+            return Err(error.unwrap_or_else(|| unknown("has a Raft that doesn't import labrpc")));
         };
-        // Without the tests, only the solution can tell.
-        let caller = if config.is_empty() && year < 2025 { &raft } else { &config };
-        let has_conditional_install = caller.contains("CondInstallSnapshot(");
-        Ok(Self { sources, year, import_prefix, has_conditional_install })
+        let import_prefix = import_prefix.to_string();
+        let has_name = |file: &File| file.names.contains("CondInstallSnapshot");
+        let has_conditional_install = match config {
+            Some(config) => has_name(config),
+            // Without the tests, only the solution can tell.
+            None => year < 2025 && raft.into_iter().any(has_name),
+        };
+        Ok(Self { sources, year, import_prefix, has_conditional_install, files })
     }
 
     /// Returns the folder of a lab's package.
@@ -102,12 +111,14 @@ impl Course {
             Lab::Kv | Lab::Shards => "Get",
             Lab::Controller => "Join",
         };
-        let source = read_package(&self.sources.join(package));
+        let files = files_in(&self.files, package);
         // A solution may have other handlers, and leave that of the skeleton empty.
-        let is_called = source.contains(&format!(".{handler}\"")) || !source.contains(".Call(");
-        if source.is_empty() {
+        let suffix = format!(".{handler}");
+        let is_called = files.iter().flat_map(|it| &it.strings).any(|it| it.ends_with(&suffix))
+            || !files.iter().any(|it| it.calls.contains("Call"));
+        if files.is_empty() {
             Some(format!("there is no package {package}"))
-        } else if is_called && are_empty(&source, handler) == Some(true) {
+        } else if is_called && !is_broken(&files) && are_empty(&files, handler) == Some(true) {
             Some(format!("{package} isn't written yet: its handler {handler} is empty"))
         } else {
             None
@@ -119,14 +130,20 @@ impl Course {
         if self.year == 2020 {
             return Some("the course of 2020 has no tests of Raft's snapshots");
         }
-        let source = read_package(&self.sources.join(self.package(Lab::Raft)));
-        let is_written = are_empty(&source, "Snapshot") == Some(false);
+        let files = files_in(&self.files, self.package(Lab::Raft));
+        let is_written = is_broken(&files) || are_empty(&files, "Snapshot") == Some(false);
         (!is_written).then_some("Raft's snapshots aren't written yet: Snapshot is empty or missing")
     }
 }
 
-/// `config` is the code of the Raft tests' `config.go`.
-fn year_of(sources: &Path, config: &str) -> u16 {
+/// Returns the files of the package in a folder.
+pub fn files_in(files: &BTreeMap<PathBuf, File>, folder: impl AsRef<Path>) -> Vec<&File> {
+    files.iter().filter(|(path, _)| path.starts_with(&folder)).map(|(_, file)| file).collect()
+}
+
+/// `config` is the Raft tests' `config.go`.
+fn year_of(sources: &Path, config: Option<&File>) -> u16 {
+    let config_has = |name: &str| config.is_some_and(|it| it.names.contains(name));
     let has_new_name =
         |file: &PathBuf| read_source(file).is_ok_and(|it| it.contains("TestInitialElection3A"));
     let is_lab_3 = go_files(&sources.join("raft")).iter().any(has_new_name);
@@ -134,10 +151,9 @@ fn year_of(sources: &Path, config: &str) -> u16 {
         2025
     } else if is_lab_3 {
         2024
-    } else if config.contains(".CondInstallSnapshot(") {
-        if config.contains("ingestSnap") { 2022 } else { 2021 }
-    } else if config.contains("applierSnap")
-        || config.is_empty() && !sources.join("shardmaster").is_dir()
+    } else if config.is_some_and(|it| it.calls.contains("CondInstallSnapshot")) {
+        if config_has("ingestSnap") { 2022 } else { 2021 }
+    } else if config_has("applierSnap") || config.is_none() && !sources.join("shardmaster").is_dir()
     {
         2023
     } else {
@@ -145,97 +161,15 @@ fn year_of(sources: &Path, config: &str) -> u16 {
     }
 }
 
-/// Returns the files in a folder that Go doesn't ignore, in alphabetical order.
-pub fn go_files(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-    files.retain(|file| file.extension().is_some_and(|it| it == "go"));
-    files.retain(|file| {
-        !file.file_name().unwrap_or_default().to_string_lossy().starts_with(['_', '.'])
-    });
-    files.sort();
-    files
-}
-
-/// Reads a file. Comments may be in any encoding.
-pub fn read_source(file: &Path) -> Result<String, String> {
-    let bytes = fs::read(file).map_err(|it| format!("cannot read {}: {it}", file.display()))?;
-    Ok(String::from_utf8_lossy(&bytes).replace("\r\n", "\n"))
-}
-
-/// Returns the code of a package, without its tests and its comments.
-pub fn read_package(folder: &Path) -> String {
-    let mut source = String::new();
-    for file in go_files(folder) {
-        if !file.to_string_lossy().ends_with("_test.go") {
-            source += &without_comments(&read_source(&file).unwrap_or_default());
-        }
-    }
-    source
-}
-
-pub fn without_comments(source: &str) -> String {
-    let (mut code, mut rest) = (String::new(), source);
-    while let Some(first) = rest.chars().next() {
-        if rest.starts_with("//") || rest.starts_with("/*") {
-            let end = if rest.starts_with("//") { "\n" } else { "*/" };
-            rest = rest[2..].split_once(end).map_or("", |(_, after)| after);
-            code.push('\n');
-        } else {
-            let is_quote = matches!(first, '"' | '\'' | '`');
-            let length = if is_quote { literal_length(rest.as_bytes()) } else { first.len_utf8() };
-            code += &rest[..length];
-            rest = &rest[length..];
-        }
-    }
-    code
-}
-
-/// Returns the length of the string or character at the start, with its quotes.
-fn literal_length(source: &[u8]) -> usize {
-    let (quote, mut at) = (source[0], 1);
-    while at < source.len() && source[at] != quote {
-        at += if source[at] == b'\\' && quote != b'`' { 2 } else { 1 };
-    }
-    source.len().min(at + 1)
-}
-
-fn import_prefix(source: &str) -> Option<String> {
-    let (before, _) = source.split_once("labrpc\"")?;
-    Some(before.rsplit_once('"')?.1.to_string())
-}
-
 /// Returns whether each method with this name has an empty body, except for that of the clerk.
 /// Returns `None` if there is none.
-fn are_empty(source: &str, name: &str) -> Option<bool> {
-    let source = source.replace("interface{}", "any").replace("struct{}", "any");
-    let is_empty = |method: &str| {
-        let (receiver, signature) = method.split_once(')')?;
-        if receiver.ends_with("Clerk") {
-            return None;
-        }
-        let (_, body) =
-            signature.trim_start().strip_prefix(name)?.strip_prefix('(')?.split_once('{')?;
-        Some(body.trim_start().starts_with('}'))
-    };
-    source.split("\nfunc (").skip(1).filter_map(is_empty).reduce(|all, it| all && it)
+fn are_empty(package: &[&File], name: &str) -> Option<bool> {
+    let methods = package.iter().flat_map(|it| &it.methods);
+    let named = methods.filter(|it| it.name == name && !it.receiver.ends_with("Clerk"));
+    named.map(|it| it.is_empty).reduce(|all, it| all && it)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_method_without_code_is_unwritten() {
-        let empty = "\nfunc (kv *KV) Get(args *A, reply *R) {\n\t// To do. /*\n}\n";
-        let other = "\nfunc (c *cache) Get(key string) interface{} { return nil }\n";
-        let check = |source: &str| are_empty(&without_comments(source), "Get");
-        assert_eq!(check(empty), Some(true));
-        assert_eq!(check(other), Some(false));
-        assert_eq!(check(&format!("{empty}{other}")), Some(false));
-        assert_eq!(check(&format!("/*{empty}*/")), None);
-        for literal in [r#""logs/*.log""#, r#""\"/*é""#, r#"'"'"#, r"`\`"] {
-            assert_eq!(check(&format!("const c = {literal}{empty}")), Some(true), "{literal}");
-        }
-    }
+/// A syntax error can hide methods. Such a package counts as written, so that Go reports the error.
+fn is_broken(package: &[&File]) -> bool {
+    package.iter().any(|it| it.error.is_some())
 }

@@ -6,7 +6,8 @@
 //! | modules | their job |
 //! |---|---|
 //! | `program`, `cases` | the command line, and the scenarios that are fair to the course's rules |
-//! | `course`, `compile`, `edits`, `solution` | compile the solution with the files in `go` |
+//! | `course`, `syntax` | recognise the repository, and parse its code |
+//! | `compile`, `edits`, `toolchain`, `solution` | compile the solution with the files in `go` |
 //! | `raft_server`, `services`, `admin` | the roles of nodes, as the scenarios see them |
 //! | `remote`, `child`, `record`, `message`, `disk` | a node in another process, and the protocol |
 //! | `run`, `commands`, `configs`, `affinity` | what the nodes of a run share |
@@ -36,6 +37,8 @@ mod run;
 mod services;
 mod solution;
 mod stacks;
+mod syntax;
+mod toolchain;
 
 use std::process::ExitCode;
 

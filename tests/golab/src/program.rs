@@ -34,26 +34,26 @@ fn run(mut words: Vec<OsString>, console: &mut Console<'_>) -> Result<u8, String
     let wants_help = words
         .iter()
         .any(|it| ["help", "-h", "--help", "-V", "--version"].iter().any(|word| it == word));
+    let scratch = tempfile::Builder::new().prefix("golab-").tempdir();
+    let scratch = scratch.map_err(|it| format!("cannot create a temporary folder: {it}"))?;
+    let folder = scratch.path().to_path_buf();
+    // The processes of the nodes end when their input does, or at their limit on CPU time.
+    let _ = ctrlc::set_handler(move || {
+        let _ = fs::remove_dir_all(&folder);
+        process::exit(INTERRUPTED);
+    });
     let source = if let Some(command) = take_program(&mut words)? {
         program = format!("golab --program {}", shlex::try_quote(&command).unwrap_or_default());
         let invalid = || format!("the command of --program has an open quote: {command}");
         Source::Command(shlex::split(&command).ok_or_else(invalid)?)
     } else {
         let folder = env::current_dir().map_err(|it| format!("cannot read this folder: {it}"))?;
-        match Course::find(&folder) {
+        match Course::find(&folder, scratch.path()) {
             Ok(course) => Source::Go(course),
             Err(_) if wants_help => Source::Command(Vec::new()),
             Err(why) => return Err(why),
         }
     };
-    let scratch = tempfile::Builder::new().prefix("golab-").tempdir();
-    let scratch = scratch.map_err(|it| format!("cannot create a temporary folder: {it}"))?;
-    let folder = scratch.path().to_path_buf();
-    // The processes of the nodes end when their input does.
-    let _ = ctrlc::set_handler(move || {
-        let _ = fs::remove_dir_all(&folder);
-        process::exit(INTERRUPTED);
-    });
     let solution = SOLUTION.get_or_init(|| Solution::new(source, scratch.path()));
     let (cases, obstacles) = cases(solution);
     if cases.is_empty() && !wants_help {

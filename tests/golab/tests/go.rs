@@ -425,6 +425,58 @@ fn a_type_may_be_registered_after_raft_has_read_its_log() {
 }
 
 #[test]
+fn each_way_to_name_a_type_registers_it_early() {
+    let copy = or_skip!(copy_of_course());
+    let registers = r#"package raft
+        import ("encoding/gob"; "6.5840/labgob")
+        type (A struct{ X int }; B struct{ X int }; Box[T any] struct{ X T })
+        func unused() {
+            labgob.Register(new(A))
+            labgob.Register([]B{}); gob.Register(map[string]B{})
+            labgob.Register(
+                make(map[int][]B),
+            )
+            labgob.Register(Box[int]{X: 1})
+            // These types can't be named outside their functions.
+            const size = 2
+            labgob.Register([size]B{})
+            labgob.Register([...]B{{}})
+        }
+        func (Box[T]) unused() { labgob.Register([]T{}) }"#;
+    let encodes = r#"package raft
+        import ("encoding/gob"; "io")
+        func init() {
+            values := []any{&A{}, []B{}, map[string]B{}, map[int][]B{}, Box[int]{}}
+            if err := gob.NewEncoder(io.Discard).Encode(values); err != nil { panic(err) }
+        }"#;
+    // Go calls each `init` in the order of the files' names.
+    add(&copy, "raft/a.go", registers);
+    add(&copy, "raft/b.go", encodes);
+    assert_passes(&copy, "initial_election_2a --seeds 1");
+}
+
+#[test]
+fn only_a_handler_without_code_is_unwritten() {
+    let copy = or_skip!(copy_of_course());
+    let empty = "func (kv *KV) Get(args *A, reply *R) {\n\t// To do. /*\n}\n";
+    for (code, is_written) in [
+        (format!("const logs = `logs/*.log`\n{empty}"), false),
+        (format!("{empty}func (ck *Clerk) Get() string {{ return `` }}"), false),
+        (format!("{empty}func (c *cache) Get() interface{{}} {{ return nil }}"), true),
+        (format!("/*{empty}*/"), true),
+        // The compiler will report the syntax error.
+        (format!("{empty}func ("), true),
+    ] {
+        add(&copy, "shardkv/server.go", &format!("package shardkv\n{code}"));
+        for file in ["client.go", "group.go"] {
+            add(&copy, &format!("shardkv/{file}"), "package shardkv");
+        }
+        let text = golab(copy.path(), &[], "list", 0);
+        assert_eq!(!text.contains("shardkv isn't written yet"), is_written, "{code}");
+    }
+}
+
+#[test]
 fn a_changed_file_keeps_its_version_of_the_language() {
     let copy = or_skip!(copy_of_course());
     let source = r#"//go:build go1.21
@@ -498,7 +550,7 @@ fn a_wrong_folder_or_go_gets_one_sentence() {
     refusal(&course, &empty.path().to_string_lossy(), "`go` is not on the PATH; install Go 1.24");
     let path = fake_go(&empty, "echo /; echo go1.21.5");
     refusal(&course, &path, "go1.21.5 is too old for golab");
-    let path = fake_go(&empty, "echo /; echo go1.99");
+    let path = fake_go(&empty, r#"[ "$1" = env ] || exec go "$@"; echo /; echo go1.99"#);
     refusal(&course, &path, "go1.99 is unknown to golab");
     for command in ["", "list", "replay", "determinism"] {
         let help = golab(empty.path(), &[], &format!("{command} --help"), 0);

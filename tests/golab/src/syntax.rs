@@ -1,0 +1,122 @@
+//! Reads the solution's code with Go's own parser, through the program in `go/syntax`.
+
+use crate::toolchain::{Toolchain, go, printed_by};
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// What a file declares and uses.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct File {
+    /// The text to which offsets refer.
+    #[serde(skip)]
+    pub source: String,
+    pub package: String,
+    /// The first syntax error. The other fields may then be incomplete.
+    pub error: Option<String>,
+    pub imports: Vec<String>,
+    /// All identifiers.
+    pub names: BTreeSet<String>,
+    /// The values of all string literals.
+    pub strings: BTreeSet<String>,
+    /// The `f` of each call `x.f()`.
+    pub calls: BTreeSet<String>,
+    /// The methods, in the order of the source.
+    pub methods: Vec<Method>,
+    /// The types that the file registers with gob, if they can be named outside their function.
+    pub registered: Vec<Type>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub struct Method {
+    /// The receiver's type, without a `*`.
+    pub receiver: String,
+    pub name: String,
+    /// The offset of the name, in bytes.
+    pub name_at: usize,
+    /// The offset after the opening brace, in bytes.
+    pub body_at: usize,
+    pub is_empty: bool,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub struct Type {
+    /// `gob` or `labgob`.
+    pub codec: String,
+    /// Such as `Op` or `map[string][]Op`.
+    pub name: String,
+    /// Whether the registered value is a pointer to this type.
+    pub is_pointer: bool,
+}
+
+impl File {
+    /// Adds a statement to the chosen methods. All lines keep their numbers.
+    pub fn with_first_statement(
+        &self,
+        is_chosen: impl Fn(&Method) -> bool,
+        statement: &str,
+    ) -> String {
+        let mut changed = self.source.clone();
+        for method in self.methods.iter().rev().filter(|it| is_chosen(it)) {
+            changed.insert_str(method.body_at, &format!("{statement};"));
+        }
+        changed
+    }
+}
+
+/// Parses the files of each folder in `sources`, except tests. Their paths begin with the folder's
+/// name.
+pub fn parse(sources: &Path, scratch: &Path) -> Result<BTreeMap<PathBuf, File>, String> {
+    Toolchain::find(sources)?;
+    let mut texts = BTreeMap::new();
+    for folder in fs::read_dir(sources).into_iter().flatten().flatten() {
+        for file in go_files(&folder.path()) {
+            // If Go needs a file that can't be read, it reports the error.
+            if let Some(name) = file.strip_prefix(sources).ok().and_then(Path::to_str)
+                && !name.ends_with("_test.go")
+                && let Ok(text) = read_source(&file)
+            {
+                texts.insert(PathBuf::from(name), text);
+            }
+        }
+    }
+    let path = scratch.join("sources.json");
+    write(&path, &serde_json::to_string(&texts).expect("the paths are UTF-8"))?;
+    write(&scratch.join("syntax.go"), include_str!("../go/syntax/main.go"))?;
+    let input = fs::File::open(&path);
+    let input = input.map_err(|it| format!("cannot read {}: {it}", path.display()))?;
+    let mut program = go(scratch);
+    // With `-trimpath`, Go finds the program in its cache although the folder is new.
+    program.args(["run", "-trimpath", "-race=false", "syntax.go"]);
+    let json = printed_by(program.env("GO111MODULE", "off").stdin(input), "Go's parser")?;
+    let mut files: BTreeMap<PathBuf, File> = serde_json::from_str(&json)
+        .map_err(|it| format!("the output of Go's parser is invalid: {it}"))?;
+    for (path, file) in &mut files {
+        file.source = texts.remove(path).unwrap_or_default();
+    }
+    Ok(files)
+}
+
+/// Returns the files in a folder that Go doesn't ignore, in alphabetical order.
+pub fn go_files(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    files.retain(|file| file.extension().is_some_and(|it| it == "go"));
+    files.retain(|file| {
+        !file.file_name().unwrap_or_default().to_string_lossy().starts_with(['_', '.'])
+    });
+    files.sort();
+    files
+}
+
+/// Reads a file. Comments may be in any encoding.
+pub fn read_source(file: &Path) -> Result<String, String> {
+    let bytes = fs::read(file).map_err(|it| format!("cannot read {}: {it}", file.display()))?;
+    Ok(String::from_utf8_lossy(&bytes).replace("\r\n", "\n"))
+}
+
+pub fn write(file: &Path, text: &str) -> Result<(), String> {
+    fs::write(file, text).map_err(|it| format!("cannot write {}: {it}", file.display()))
+}
