@@ -1,8 +1,8 @@
 //! Windows, and faults that end the earlier ones.
 
-use crate::{B, ms};
+use crate::{A, B, ms};
 use labrpc::{
-    Context, Deviation, Instant, Network, NodeId, Process, SimTime, Simulation, Wire, World,
+    Context, Deviation, Instant, Network, NodeId, Process, SimTime, Simulation, Trace, Wire, World,
 };
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -104,7 +104,10 @@ fn a_fault_can_end_the_earlier_ones() {
 }
 
 /// Has only faults of messages. Clocks begin below 40 ms, so A may send some numbers at once.
-fn random(setup: fn(&mut World<Node>), kinds: &[Deviation]) -> Simulation<'static, Node> {
+fn random(
+    setup: impl Fn(&mut World<Node>) + Sync + 'static,
+    kinds: &[Deviation],
+) -> Simulation<'static, Node> {
     let test = Simulation::new(setup).deviations(kinds.to_vec());
     test.durations([ms(20)]).seeds(0..300)
 }
@@ -117,23 +120,35 @@ fn gets_each_once(world: &World<Node>, node: NodeId) -> bool {
 
 const ALL: &[Deviation] = &[Deviation::Lose, Deviation::Delay, Deviation::Repeat];
 
+/// Like [`random`], but fails unless some run has a window.
+fn with_windows(setup: fn(&mut World<Node>), kinds: &[Deviation]) -> Simulation<'static, Node> {
+    let traced = move |world: &mut World<Node>| {
+        world.set_trace(Trace::all());
+        setup(world);
+    };
+    random(traced, kinds).sometimes("a window opens", |world| {
+        let is_last = world.node(A).unwrap().next.is_none();
+        is_last && world.trace().to_string().contains(" all messages ")
+    })
+}
+
 #[test]
 fn random_windows_respect_the_settings() {
     let latest = SimTime::ZERO + ms(70 + 1 + 2 * 20);
     for setup in [setup, ordered_setup] {
-        random(setup, &[Deviation::Delay])
+        with_windows(setup, &[Deviation::Delay])
             .finally("none is lost or repeated", |world| gets_each_once(world, B))
             .check();
     }
-    random(setup, &[Deviation::Delay, Deviation::Repeat])
+    with_windows(setup, &[Deviation::Delay, Deviation::Repeat])
         .always("none is too late", move |world| world.stepped().is_none() || world.now() <= latest)
         .check();
-    random(ordered_setup, ALL)
+    with_windows(ordered_setup, ALL)
         .always("the order is kept", |world| {
             world.processes().all(|it| it.got.is_sorted_by(|a, b| a < b))
         })
         .check();
-    random(setup, ALL)
+    with_windows(setup, ALL)
         .faulty_messages(|_, to, _| to == B)
         .finally("C is spared", |world| gets_each_once(world, C))
         .check();
@@ -194,8 +209,18 @@ fn the_number_of_threads_changes_no_run() {
 
 #[test]
 fn an_invalid_window_is_refused() {
-    for window in ["lose-from:1s n0-n1#1", "delay-to n0-n1#1", "lose-at n0-n1#1", "lose-to n0#1"] {
+    let refusal = |window: &str| {
         let replay = || Simulation::new(setup).replay(&format!("seed 1, {window} 1s"));
-        assert!(std::panic::catch_unwind(replay).is_err(), "{window}");
+        std::panic::catch_unwind(replay).err().map(|it| *it.downcast::<String>().unwrap())
+    };
+    for (invalid, valid) in [
+        ("lose-from:1s n0-n1#1", "lose-from n0-n1#1"),
+        ("delay-to n0-n1#1", "delay-to:1s n0-n1#1"),
+        ("lose-at n0-n1#1", "lose-to n0-n1#1"),
+        ("lose-to n0#1", "lose-to n0-n1#1"),
+    ] {
+        assert_eq!(refusal(valid), None);
+        let message = refusal(invalid).expect(invalid);
+        assert!(message.starts_with(&format!("can't replay \"{invalid} 1s\"")), "{message}");
     }
 }
