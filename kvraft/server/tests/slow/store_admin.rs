@@ -185,6 +185,7 @@ fn changes_from_several_threads_all_take_effect() {
             scope.spawn(|| join(admin, server, JoinOptions::default().split()));
         }
     });
+    assert_eq!(admin.plan().unwrap().unwrap().groups.len(), 3);
     admin.move_slots(Some(0..SLOTS), 1).unwrap();
     thread::scope(|scope| {
         for slot in 0..6 {
@@ -192,6 +193,18 @@ fn changes_from_several_threads_all_take_effect() {
             scope.spawn(move || admin.wait(&make(), LONG).unwrap());
         }
     });
+    let plan = admin.plan().unwrap().unwrap();
+    for slot in 0..6 {
+        assert_eq!(plan.group(*plan.wishes.get(slot)).unwrap().number, 3, "slot {slot}");
+    }
+    // The two joins have raced for the numbers 2 and 3, so each server tells its group.
+    for number in 1..=3 {
+        let info = machine.client(number).ask("INFO");
+        let has = |line: &str| info.lines().any(|it| it == line);
+        let mut shares = [(1, SLOTS - 6), (2, 0), (3, 6)].into_iter();
+        let (_, slots) = shares.find(|(group, _)| has(&format!("group:{group}"))).unwrap();
+        assert!(has(&format!("served_slots:{slots}")), "{info}");
+    }
 }
 
 #[test]
