@@ -12,10 +12,6 @@ use bincode::config;
 use bincode::enc::write::SizeWriter;
 use serde::{Deserialize, Serialize};
 
-/// The release of this workspace, which every program prints for `--version`. Most packages keep
-/// the version that users' manifests name, so theirs differs.
-pub const RELEASE: &str = "0.8.0";
-
 /// No encoded length, and no encoded number of more than eight bits, begins with this byte. So it
 /// can mark a later format where an earlier one begins with such a number.
 pub const NO_NUMBER: u8 = 255;

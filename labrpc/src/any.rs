@@ -4,8 +4,7 @@ use crate::{Context, Instant, NodeId, Persister, Process, World};
 use std::any::Any;
 use std::fmt;
 
-/// Any process whose messages have the type `M`, such as a server or its client. Added in
-/// version 0.6.0.
+/// Any process whose messages have the type `M`, such as a server or its client.
 ///
 /// ```
 /// use labrpc::{AnyProcess, Context, Instant, Network, NodeId, Process, World};

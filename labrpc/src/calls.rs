@@ -10,7 +10,7 @@ use std::time::Duration;
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Says how messages form calls, as those of `ClientEnd.Call` in the Go labs do: see
-/// [`World::track_calls`](crate::World::track_calls). Added in version 0.8.0.
+/// [`World::track_calls`](crate::World::track_calls).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Calls<M> {

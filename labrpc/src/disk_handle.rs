@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A node's disk for a library that owns its storage, and so can't borrow
-/// [`Context::disk`](crate::Context::disk). Added in version 0.7.0.
+/// [`Context::disk`](crate::Context::disk).
 ///
 /// Open it when the node boots, give the library a clone, and [`flush`](Self::flush) it at the end
 /// of each step. That makes the writes one by one, so a crash can still come between any two.

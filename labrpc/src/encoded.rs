@@ -7,7 +7,7 @@ use std::error::Error;
 use std::fmt;
 
 /// A library's own way to turn its messages into bytes, for [`Encoded`]. Implement it for any type
-/// of yours, such as the process. Added in version 0.7.0.
+/// of yours, such as the process.
 pub trait Encoding {
     /// The library's message.
     type Value: Clone + fmt::Debug;
@@ -20,8 +20,7 @@ pub trait Encoding {
 }
 
 /// A message in its own [`Encoding`], such as protobuf. It can be a process's message or a field
-/// of one, in a simulation and on real sockets. Stories show the decoded value. Added in version
-/// 0.7.0.
+/// of one, in a simulation and on real sockets. Stories show the decoded value.
 ///
 /// ```
 /// use labrpc::{Encoded, Encoding};

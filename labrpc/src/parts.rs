@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
 #[derive(Clone, Debug, Default)]
-pub struct Parts {
+pub(crate) struct Parts {
     /// The parts by set and number.
     saved: BTreeMap<(u64, u32), Part>,
 }
@@ -21,13 +21,13 @@ struct Part {
 
 impl Parts {
     /// Saves a part. If `is_waiting`, it is not on the disk until [`write`](Parts::write) finds space for it.
-    pub fn save(&mut self, set: u64, number: u32, part: &[u8], is_waiting: bool) {
+    pub(crate) fn save(&mut self, set: u64, number: u32, part: &[u8], is_waiting: bool) {
         let part = Part { bytes: part.into(), is_durable: false, is_waiting };
         self.saved.insert((set, number), part);
     }
 
     /// Writes the parts that wait, as long as all written ones have at most `limit` bytes.
-    pub fn write(&mut self, limit: usize) {
+    pub(crate) fn write(&mut self, limit: usize) {
         let mut used = self.bytes();
         for part in self.saved.values_mut().filter(|part| part.is_waiting) {
             used = used.saturating_add(part.bytes.len());
@@ -39,34 +39,34 @@ impl Parts {
     }
 
     /// Returns the size of all written parts.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let written = self.saved.values().filter(|part| !part.is_waiting);
         written.map(|part| part.bytes.len()).sum()
     }
 
     /// Returns how many parts wait for space.
-    pub fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.saved.values().filter(|part| part.is_waiting).count()
     }
 
-    pub fn get(&self, set: u64, number: u32) -> Option<&[u8]> {
+    pub(crate) fn get(&self, set: u64, number: u32) -> Option<&[u8]> {
         let part = self.saved.get(&(set, number)).filter(|part| !part.is_waiting);
         part.map(|part| &part.bytes[..])
     }
 
-    pub fn has_others(&self, sets: &[u64]) -> bool {
+    pub(crate) fn has_others(&self, sets: &[u64]) -> bool {
         self.saved.keys().any(|(set, _)| !sets.contains(set))
     }
 
-    pub fn keep(&mut self, sets: &[u64]) {
+    pub(crate) fn keep(&mut self, sets: &[u64]) {
         self.saved.retain(|(set, _), _| sets.contains(set));
     }
 
-    pub fn sync(&mut self) {
+    pub(crate) fn sync(&mut self) {
         self.saved.values_mut().for_each(|part| part.is_durable = !part.is_waiting);
     }
 
-    pub fn lose(&mut self, mut is_lost: impl FnMut() -> bool) {
+    pub(crate) fn lose(&mut self, mut is_lost: impl FnMut() -> bool) {
         self.saved.retain(|_, part| part.is_durable || !is_lost() && !part.is_waiting);
     }
 

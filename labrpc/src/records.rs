@@ -17,7 +17,7 @@ const KEPT_GROWTH: usize = 32;
 /// memory, a clone doesn't allocate for each record, and no change of a long log moves more than a
 /// chunk.
 #[derive(Clone)]
-pub struct Records {
+pub(crate) struct Records {
     pub first: u64,
     /// The offset at which each record starts. Offsets go on from one chunk to the next.
     starts: VecDeque<u64>,
@@ -41,25 +41,25 @@ impl Chunk {
 
 impl Records {
     /// Returns an empty log that starts at `first`.
-    pub fn starting_at(first: u64) -> Self {
+    pub(crate) fn starting_at(first: u64) -> Self {
         Self { first, starts: VecDeque::new(), full: VecDeque::new(), last: Chunk::default() }
     }
 
     /// Returns the index of the next record.
-    pub fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.first + self.starts.len() as u64
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.starts.is_empty()
     }
 
-    pub fn used_bytes(&self) -> usize {
+    pub(crate) fn used_bytes(&self) -> usize {
         self.starts.front().map_or(0, |&start| (self.last.end() - start) as usize)
     }
 
     #[inline]
-    pub fn get(&self, index: u64) -> &[u8] {
+    pub(crate) fn get(&self, index: u64) -> &[u8] {
         let at = usize::try_from(index.wrapping_sub(self.first)).unwrap_or(usize::MAX);
         let Some(&start) = self.starts.get(at) else { self.missing(index) };
         let end = self.starts.get(at + 1).copied().unwrap_or_else(|| self.last.end());
@@ -79,7 +79,7 @@ impl Records {
     }
 
     #[inline]
-    pub fn append(&mut self, index: u64, record: &[u8]) {
+    pub(crate) fn append(&mut self, index: u64, record: &[u8]) {
         if index != self.end() {
             self.move_end(index);
         }
@@ -121,13 +121,13 @@ impl Records {
         }
     }
 
-    pub fn append_all(&mut self, records: &Self) {
+    pub(crate) fn append_all(&mut self, records: &Self) {
         for index in records.first..records.end() {
             self.append(index, records.get(index));
         }
     }
 
-    pub fn truncate(&mut self, from: u64) {
+    pub(crate) fn truncate(&mut self, from: u64) {
         let keep = from.saturating_sub(self.first) as usize;
         if let Some(&start) = self.starts.get(keep) {
             self.starts.truncate(keep);
@@ -140,7 +140,7 @@ impl Records {
         }
     }
 
-    pub fn trim(&mut self, below: u64) {
+    pub(crate) fn trim(&mut self, below: u64) {
         if below >= self.end() || self.starts.is_empty() {
             self.first = below.max(self.first);
             self.starts.clear();

@@ -1,4 +1,4 @@
-//! Finds a short way to break a protocol. Start at [`Simulation`]. Added in version 0.6.0.
+//! Finds a short way to break a protocol. Start at [`Simulation`].
 //!
 //! # A run
 //!
@@ -181,7 +181,7 @@ impl<'a, P: Process> Simulation<'a, P> {
         Self::with_codec(Codec::of(), setup)
     }
 
-    /// Creates a test whose messages have their own [codec](Codec). Added in version 0.7.0.
+    /// Creates a test whose messages have their own [codec](Codec).
     pub fn with_codec(codec: Codec<P::Message>, setup: impl Fn(&mut World<P>) + Sync + 'a) -> Self {
         Self {
             setup: Box::new(setup),
@@ -254,7 +254,7 @@ impl<'a, P: Process> Simulation<'a, P> {
 
     /// Demands that a property holds at the end of each run. Use it for a check that is too slow
     /// for each step, such as that of a history. After a failure, it is also called in shortened
-    /// runs, to find where the story ends. Added in version 0.7.0.
+    /// runs, to find where the story ends.
     pub fn finally<V: Verdict>(
         mut self,
         name: &str,
@@ -279,7 +279,7 @@ impl<'a, P: Process> Simulation<'a, P> {
 
     /// Sets by how many parts per million each clock can be fast or slow. The default is 50,000, or
     /// 5%. Real clocks drift far less, which a run of seconds wouldn't show. Neither `during` nor
-    /// `faulty_nodes` limits the drift. Added in version 0.7.0.
+    /// `faulty_nodes` limits the drift.
     ///
     /// # Panics
     /// If `ppm` is a million or more.
@@ -406,7 +406,7 @@ impl<'a, P: Process> Simulation<'a, P> {
     }
 
     /// Like [`replay`](Self::replay), but fails unless all deviations of the case happen. Use it
-    /// for a regression test. Added in version 0.7.0.
+    /// for a regression test.
     #[track_caller]
     pub fn replay_exactly(mut self, case: &str) -> Self {
         match case.parse() {

@@ -3,8 +3,7 @@
 use crate::time::Instant;
 use std::collections::BTreeMap;
 
-/// Timers that each have a key, such as the event that a library wants back. Added in version
-/// 0.7.0.
+/// Timers that each have a key, such as the event that a library wants back.
 ///
 /// Return [`next_wakeup`](Self::next_wakeup) from your process, and [`pop`](Self::pop) the timers
 /// that are due when it wakes up. Timers for the same time fire in the order of their creation.

@@ -35,7 +35,7 @@ impl AppendEntries {
 
 impl Node {
     /// Handles an `AppendEntries` RPC (figure 2, receiver implementation).
-    pub fn on_append_entries(
+    pub(crate) fn on_append_entries(
         &mut self,
         cx: &mut Cx<'_>,
         from: NodeId,

@@ -172,7 +172,7 @@ pub trait Consensus: Sized + Clone {
 
     /// *Optional.* Returns the ways in which this Raft differs from that of lab 2; by default,
     /// none. Scenarios test a Raft that declares any only for safety and progress, and say which of
-    /// them don't apply. Grading ignores them. A wrapper must pass this on. Added in version 0.7.0.
+    /// them don't apply. Grading ignores them. A wrapper must pass this on.
     fn freedoms() -> &'static [Freedom] {
         &[]
     }
@@ -252,8 +252,7 @@ pub trait View {
         None
     }
 
-    /// Returns a follower's `matchIndex`, if this server leads. By default, returns `None`. Added
-    /// in version 0.6.0.
+    /// Returns a follower's `matchIndex`, if this server leads. By default, returns `None`.
     fn match_index(&self, _follower: NodeId) -> Option<Index> {
         None
     }

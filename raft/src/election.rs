@@ -43,7 +43,7 @@ pub(crate) struct PreCandidate {
 
 impl PreCandidate {
     /// Asks all other servers.
-    pub fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
+    pub(crate) fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
         for slot in 0..node.peers.len() {
             request_pre_vote(node, cx, slot);
         }
@@ -51,18 +51,18 @@ impl PreCandidate {
     }
 
     /// Records that a peer agrees. The reply must be of the current term.
-    pub fn on_agreement(&mut self, slot: usize) {
+    pub(crate) fn on_agreement(&mut self, slot: usize) {
         self.agreed[slot] = true;
     }
 
     /// Returns whether a majority of all servers, including this one, agrees.
-    pub fn has_majority(&self, node: &Node) -> bool {
+    pub(crate) fn has_majority(&self, node: &Node) -> bool {
         node.is_majority(|slot| self.agreed[slot])
     }
 
     /// Repeats the question to all peers that have not agreed. They may have lost the leader by
     /// now.
-    pub fn on_wakeup(&self, node: &mut Node, cx: &mut Cx<'_>) {
+    pub(crate) fn on_wakeup(&self, node: &mut Node, cx: &mut Cx<'_>) {
         for slot in 0..node.peers.len() {
             if node.timers.resend[slot] <= cx.now {
                 if self.agreed[slot] {
@@ -90,7 +90,7 @@ pub(crate) struct Candidate {
 
 impl Candidate {
     /// Starts an election: "send `RequestVote` RPCs to all other servers" (figure 2).
-    pub fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
+    pub(crate) fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
         for slot in 0..node.peers.len() {
             request_vote(node, cx, slot);
         }
@@ -98,20 +98,20 @@ impl Candidate {
     }
 
     /// Records a peer's reply to the request for its vote. The reply must be of the current term.
-    pub fn on_vote_reply(&mut self, slot: usize, granted: bool) {
+    pub(crate) fn on_vote_reply(&mut self, slot: usize, granted: bool) {
         self.votes[slot] = Some(granted);
     }
 
     /// Returns whether a majority of all servers voted for this candidate, which has also voted for
     /// itself.
-    pub fn has_won(&self, node: &Node) -> bool {
+    pub(crate) fn has_won(&self, node: &Node) -> bool {
         node.is_majority(|slot| self.votes[slot] == Some(true))
     }
 
     /// Repeats the request to each peer that has not replied: "Servers retry RPCs if they do not
     /// receive a response in a timely manner" (section 5.1). A peer that has refused its vote isn't
     /// asked again in this term.
-    pub fn on_wakeup(&self, node: &mut Node, cx: &mut Cx<'_>) {
+    pub(crate) fn on_wakeup(&self, node: &mut Node, cx: &mut Cx<'_>) {
         for slot in 0..node.peers.len() {
             if node.timers.resend[slot] <= cx.now {
                 if self.votes[slot].is_some() {
@@ -138,7 +138,7 @@ fn ask_voter(node: &mut Node, cx: &mut Cx<'_>, slot: usize, request: Message) {
 
 impl Node {
     /// Handles a `RequestVote` RPC (figure 2, receiver implementation).
-    pub fn on_request_vote(&mut self, cx: &mut Cx<'_>, from: NodeId, request: &RequestVote) {
+    pub(crate) fn on_request_vote(&mut self, cx: &mut Cx<'_>, from: NodeId, request: &RequestVote) {
         let free = self.hard_state.voted_for.is_none_or(|voted_for| voted_for == from);
         // Section 5.4.1: a candidate that lacks a committed entry can't win, because at least one
         // server in every majority has that entry and denies its vote.
@@ -164,7 +164,7 @@ impl Node {
     }
 
     /// Says whether this server would vote for `from` in the term after `request.term`.
-    pub fn on_pre_vote(&self, cx: &mut Cx<'_>, from: NodeId, request: &PreVote) {
+    pub(crate) fn on_pre_vote(&self, cx: &mut Cx<'_>, from: NodeId, request: &PreVote) {
         let up_to_date = request.last >= self.log.last();
         let granted = request.term >= self.term()
             && up_to_date
@@ -188,14 +188,14 @@ impl Node {
 
     /// Prepares for an early pre-vote because the connection to the leader broke. The next message
     /// from the leader cancels it.
-    pub fn on_leader_lost(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn on_leader_lost(&mut self, cx: &mut Cx<'_>) {
         self.leader_lost = true;
         let at = cx.now + cx.rng.duration(&LOST_LEADER_DELAY);
         self.timers.election = self.timers.election.min(at);
     }
 
     /// Returns whether a majority has replied to this leader within the longest election timeout.
-    pub fn has_quorum(&self, now: Instant) -> bool {
+    pub(crate) fn has_quorum(&self, now: Instant) -> bool {
         let limit = self.config.election_timeout.end;
         self.is_majority(|slot| now.since(self.timers.replied[slot]) < limit)
     }

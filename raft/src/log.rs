@@ -37,23 +37,23 @@ pub(crate) struct Log {
 
 impl Log {
     /// Creates an empty log whose next entry has the index `first`.
-    pub fn new(first: Index, last_included: LogId) -> Self {
+    pub(crate) fn new(first: Index, last_included: LogId) -> Self {
         Self { first, end: first, runs: Vec::new(), last_included, earlier_snapshot: None }
     }
 
     /// Returns the indexes of the entries in the log.
-    pub fn range(&self) -> Range<Index> {
+    pub(crate) fn range(&self) -> Range<Index> {
         self.first..self.end
     }
 
     /// Returns the last entry that the snapshot covers.
-    pub fn last_included(&self) -> LogId {
+    pub(crate) fn last_included(&self) -> LogId {
         self.last_included
     }
 
     /// Returns the last entry. If the log is empty, that is the last entry that the snapshot
     /// covers.
-    pub fn last(&self) -> LogId {
+    pub(crate) fn last(&self) -> LogId {
         match self.runs.last() {
             Some(run) => LogId { term: run.term, index: self.end.prev() },
             None => self.last_included,
@@ -62,7 +62,7 @@ impl Log {
 
     /// Returns the earliest entry whose term is known. Earlier entries can't be sent, or compared
     /// with another server's log.
-    pub fn earliest(&self) -> LogId {
+    pub(crate) fn earliest(&self) -> LogId {
         match self.runs.first() {
             Some(run) if self.last_included.index >= self.first => {
                 LogId { term: run.term, index: self.first }
@@ -85,7 +85,7 @@ impl Log {
     }
 
     /// Returns the term of the entry at `index`, if known.
-    pub fn term_at(&self, index: Index) -> Option<Term> {
+    pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.last_included.index {
             return Some(self.last_included.term);
         }
@@ -93,7 +93,7 @@ impl Log {
     }
 
     /// Returns the id of the entry at `index`, if its term is known.
-    pub fn id_at(&self, index: Index) -> Option<LogId> {
+    pub(crate) fn id_at(&self, index: Index) -> Option<LogId> {
         match self.term_at(index) {
             Some(term) => Some(LogId { term, index }),
             None => self.earlier_snapshot.filter(|last| last.index == index),
@@ -102,13 +102,13 @@ impl Log {
 
     /// Returns the index of the first entry in the log that has the same term as the entry at
     /// `index`.
-    pub fn first_of_term_at(&self, index: Index) -> Index {
+    pub(crate) fn first_of_term_at(&self, index: Index) -> Index {
         self.run_at(index).map_or(index, |run| self.runs[run].from.max(self.first))
     }
 
     /// Returns the index of the last entry of `term`, if the log has one or the snapshot ends with
     /// one.
-    pub fn last_of_term(&self, term: Term) -> Option<Index> {
+    pub(crate) fn last_of_term(&self, term: Term) -> Option<Index> {
         match self.runs.partition_point(|run| run.term <= term).checked_sub(1) {
             Some(run) if self.runs[run].term == term => {
                 Some(self.runs.get(run + 1).map_or(self.end, |next| next.from).prev())
@@ -119,7 +119,7 @@ impl Log {
 
     /// Appends an entry and returns its id.
     #[inline]
-    pub fn push(&mut self, term: Term) -> LogId {
+    pub(crate) fn push(&mut self, term: Term) -> LogId {
         if self.runs.last().is_none_or(|run| run.term != term) {
             self.begin_run(term);
         }
@@ -136,7 +136,7 @@ impl Log {
     }
 
     /// Removes all entries at or after `from`.
-    pub fn truncate(&mut self, from: Index) {
+    pub(crate) fn truncate(&mut self, from: Index) {
         self.end = self.end.min(from).max(self.first);
         while self.runs.last().is_some_and(|run| run.from >= self.end) {
             self.runs.pop();
@@ -148,7 +148,7 @@ impl Log {
     ///
     /// If `keep_from` is before the log, the id of the previous snapshot's last entry stays known.
     /// A leader needs it to send the first entry.
-    pub fn compact(&mut self, last: LogId, keep_from: Index) {
+    pub(crate) fn compact(&mut self, last: LogId, keep_from: Index) {
         if keep_from >= self.first {
             self.earlier_snapshot = None;
         } else if self.last_included.index.next() == self.first {
@@ -164,7 +164,7 @@ impl Log {
     }
 
     /// Asserts those invariants of [`Log`] that can be checked in constant time.
-    pub fn check(&self) {
+    pub(crate) fn check(&self) {
         let Self { first, end, last_included, .. } = self;
         assert!(*first <= last_included.index.next(), "gap between {last_included} and {first}");
         assert!(end > &last_included.index, "log ends at {end}, before snapshot {last_included}");

@@ -103,31 +103,31 @@ struct Read {
 }
 
 impl Reads {
-    pub fn new(peers: usize) -> Self {
+    pub(crate) fn new(peers: usize) -> Self {
         Self { unfinished: VecDeque::new(), round: 0, confirmed: 0, replied: vec![0; peers] }
     }
 
-    pub fn resize(&mut self, peers: usize) {
+    pub(crate) fn resize(&mut self, peers: usize) {
         self.replied.resize(peers, 0);
     }
 
     /// Returns the number of the latest round. Every append carries this number.
-    pub fn round(&self) -> u64 {
+    pub(crate) fn round(&self) -> u64 {
         self.round
     }
 
     /// Returns whether the latest round is not confirmed yet.
-    pub fn is_round_open(&self) -> bool {
+    pub(crate) fn is_round_open(&self) -> bool {
         self.round > self.confirmed
     }
 
     /// Returns whether a follower has not replied to the latest round.
-    pub fn awaits_reply(&self, slot: usize) -> bool {
+    pub(crate) fn awaits_reply(&self, slot: usize) -> bool {
         self.replied[slot] < self.round
     }
 
     /// Adds a read. "The leader saves its current commit index in a local variable readIndex."
-    pub fn add(&mut self, node: &mut Node, cx: &mut Cx<'_>) -> ReadId {
+    pub(crate) fn add(&mut self, node: &mut Node, cx: &mut Cx<'_>) -> ReadId {
         node.reads_taken += 1;
         let id = ReadId::new(node.reads_taken);
         let index = node.has_committed_in_term().then_some(node.commit_index);
@@ -144,22 +144,22 @@ impl Reads {
     }
 
     /// Returns whether a read waits for a round that has not started.
-    pub fn has_new_reads(&self) -> bool {
+    pub(crate) fn has_new_reads(&self) -> bool {
         self.unfinished.back().is_some_and(|read| read.round > self.round)
     }
 
     /// Returns whether to start the next round at once: a read needs it, and no round is open.
-    pub fn needs_round(&self) -> bool {
+    pub(crate) fn needs_round(&self) -> bool {
         !self.is_round_open() && self.has_new_reads()
     }
 
     /// Starts the next round. The leader must send an append with its number to each follower.
-    pub fn start_round(&mut self) {
+    pub(crate) fn start_round(&mut self) {
         self.round += 1;
     }
 
     /// Returns whether a reply of the current term that echoes `round` counts for an open round.
-    pub fn is_current(&self, round: u64) -> Result<bool, InvalidMessage> {
+    pub(crate) fn is_current(&self, round: u64) -> Result<bool, InvalidMessage> {
         if round > self.round {
             return Err(InvalidMessage::ImpossibleReply);
         }
@@ -167,12 +167,12 @@ impl Reads {
     }
 
     /// Records that a follower has replied to an open round.
-    pub fn on_reply(&mut self, slot: usize, round: u64) {
+    pub(crate) fn on_reply(&mut self, slot: usize, round: u64) {
         self.replied[slot] = self.replied[slot].max(round);
     }
 
     /// Confirms the open rounds to which a majority has replied.
-    pub fn maybe_confirm(&mut self, node: &mut Node) {
+    pub(crate) fn maybe_confirm(&mut self, node: &mut Node) {
         while self.is_round_open() && self.has_majority(node, self.confirmed + 1) {
             self.confirmed += 1;
         }
@@ -187,7 +187,7 @@ impl Reads {
 
     /// Sets the read index of the reads that were waiting for the first commit of the term. Call
     /// this when the commit index has risen to an entry of the current term.
-    pub fn on_commit(&mut self, node: &mut Node) {
+    pub(crate) fn on_commit(&mut self, node: &mut Node) {
         if self.unfinished.front().is_some_and(|read| read.index.is_none()) {
             for read in &mut self.unfinished {
                 read.index = Some(node.commit_index);
@@ -207,7 +207,7 @@ impl Reads {
     }
 
     /// Fails all unfinished reads, because this server no longer leads.
-    pub fn fail_all(&mut self, node: &mut Node) {
+    pub(crate) fn fail_all(&mut self, node: &mut Node) {
         let failed = self.unfinished.drain(..).map(|read| (read.id, None));
         node.finished_reads.extend(failed);
     }
@@ -218,7 +218,7 @@ impl Reads {
     /// - Every read that can be finished is finished.
     /// - Unfinished reads have a read index if and only if an entry of the current term is
     ///   committed. The read index is at most the commit index.
-    pub fn check(&self, node: &Node) {
+    pub(crate) fn check(&self, node: &Node) {
         let Self { unfinished, round, confirmed, replied } = self;
         assert!(replied.len() == node.peers.len(), "wrong number of peers: {replied:?}");
         if self.is_round_open() {

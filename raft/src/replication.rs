@@ -74,7 +74,7 @@ pub(crate) struct Leader {
 impl Leader {
     /// "Upon election: send initial empty `AppendEntries` RPCs (heartbeat) to each server" (figure
     /// 2). What the leader knew about its followers in an earlier term may no longer be true.
-    pub fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
+    pub(crate) fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
         let mut leader = Self {
             followers: vec![Progress::UNKNOWN; node.peers.len()],
             reads: Reads::new(node.peers.len()),
@@ -95,7 +95,12 @@ impl Leader {
     }
 
     /// "If command received from client: append entry to local log" (figure 2).
-    pub fn on_proposal(&mut self, node: &mut Node, cx: &mut Cx<'_>, command: &[u8]) -> LogId {
+    pub(crate) fn on_proposal(
+        &mut self,
+        node: &mut Node,
+        cx: &mut Cx<'_>,
+        command: &[u8],
+    ) -> LogId {
         let bytes = command.len();
         assert!(
             bytes <= COMMAND_LIMIT,
@@ -122,7 +127,7 @@ impl Leader {
     // ---- sending -----------------------------------------------------------------------------
 
     /// Returns whether commands or reads wait for the next wake-up: see `Config::batching`.
-    pub fn has_batch(&self, node: &Node) -> bool {
+    pub(crate) fn has_batch(&self, node: &Node) -> bool {
         let has_unsent = |(slot, follower): (_, &Progress)| follower.has_unsent(node, slot);
         // A commit lets entries go to learners.
         (node.config.batching || node.configurations.non_voters > 0)
@@ -136,7 +141,7 @@ impl Leader {
     }
 
     /// Sends new commands, and starts a round for new reads.
-    pub fn send_batch(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
+    pub(crate) fn send_batch(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
         for slot in 0..self.followers.len() {
             self.maybe_append(node, cx, slot);
         }
@@ -161,7 +166,7 @@ impl Leader {
 
     /// Asks whether the logs agree up to `prev`, or up to the earliest known entry if the leader
     /// has discarded `prev`.
-    pub fn probe(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize, prev: Index) {
+    pub(crate) fn probe(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize, prev: Index) {
         let prev = node.log.id_at(prev).unwrap_or_else(|| node.log.earliest());
         send_append(node, cx, slot, prev, 0, self.news(node));
         self.followers[slot].state = ProgressState::Probing { prev: prev.index };
@@ -190,18 +195,18 @@ impl Leader {
         }
     }
 
-    pub fn match_index(&self, slot: usize) -> Option<Index> {
+    pub(crate) fn match_index(&self, slot: usize) -> Option<Index> {
         self.followers.get(slot).map(|follower| follower.match_index)
     }
 
     /// Returns whether a follower hasn't acknowledged this entry. A removed server keeps its slot,
     /// but doesn't count.
-    pub fn has_follower_before(&self, index: Index) -> bool {
+    pub(crate) fn has_follower_before(&self, index: Index) -> bool {
         self.followers.iter().any(|it| it.state != ProgressState::Outside && it.match_index < index)
     }
 
     /// Sends an append without entries behind those that are on their way. It changes no timer.
-    pub fn announce_commit(&self, node: &mut Node, cx: &mut Cx<'_>) {
+    pub(crate) fn announce_commit(&self, node: &mut Node, cx: &mut Cx<'_>) {
         for (slot, follower) in self.followers.iter().enumerate() {
             let ProgressState::Streaming { in_flight, .. } = &follower.state else { continue };
             let sent = in_flight.back().map_or(follower.match_index, |append| append.last);
@@ -214,7 +219,7 @@ impl Leader {
 
     /// Sends new commands, a round for new reads, and the heartbeats that are due. Resends messages
     /// that got no reply.
-    pub fn on_wakeup(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
+    pub(crate) fn on_wakeup(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
         self.maybe_give_up_transfer(node, cx);
         self.send_batch(node, cx);
         self.maybe_resend_heartbeat(node, cx);
@@ -260,7 +265,7 @@ impl Leader {
 
     /// Handles a broken connection. If the leader was waiting for the reply to something large, it
     /// soon asks the follower what has arrived.
-    pub fn on_lost(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
+    pub(crate) fn on_lost(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
         if node.timers.give_up[slot] > cx.now + node.config.heartbeat {
             node.timers.give_up[slot] = cx.now;
             if let ProgressState::Streaming { resent, .. } = &mut self.followers[slot].state {
@@ -272,7 +277,7 @@ impl Leader {
     // ---- replies -----------------------------------------------------------------------------
 
     /// Handles a reply of the current term to an append.
-    pub fn on_append_reply(
+    pub(crate) fn on_append_reply(
         &mut self,
         node: &mut Node,
         cx: &mut Cx<'_>,
@@ -309,7 +314,7 @@ impl Leader {
 
     /// "If successful: update nextIndex and matchIndex for follower" (figure 2). A reply that
     /// arrives after a newer one changes nothing.
-    pub fn on_matched(
+    pub(crate) fn on_matched(
         &mut self,
         node: &mut Node,
         cx: &mut Cx<'_>,
@@ -394,7 +399,7 @@ impl Leader {
     /// `log[N].term` == `currentTerm`: set `commitIndex` = N" (figure 2). Without the last
     /// condition an entry of an earlier term could be committed and then overwritten (section
     /// 5.4.2, figure 8).
-    pub fn maybe_commit(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
+    pub(crate) fn maybe_commit(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
         let own = node.last_durable(cx.disk);
         let matches = || self.followers.iter().map(|f| f.match_index).chain([own]);
         let on_majority = |n: &Index| {
@@ -417,7 +422,7 @@ impl Leader {
         }
     }
 
-    pub fn check(&self, node: &Node) {
+    pub(crate) fn check(&self, node: &Node) {
         let last = node.log.last().index;
         for (peer, follower) in node.peers.iter().zip(&self.followers) {
             let Progress { match_index, state } = follower;

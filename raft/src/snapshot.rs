@@ -15,7 +15,13 @@ impl Node {
     ///
     /// # Panics
     /// If the service hasn't been given all entries up to `up_to`.
-    pub fn take_snapshot(&mut self, cx: &mut Cx<'_>, up_to: Index, state: &[u8], keep_from: Index) {
+    pub(crate) fn take_snapshot(
+        &mut self,
+        cx: &mut Cx<'_>,
+        up_to: Index,
+        state: &[u8],
+        keep_from: Index,
+    ) {
         assert!(
             up_to <= self.last_applied,
             "{}: snapshot up to {up_to}, but only {} is applied",
@@ -38,13 +44,13 @@ impl Node {
 
     /// Removes the entries that the snapshot up to `last` covers. The usual tail stays, and so do
     /// the entries from `keep_from` on.
-    pub fn trim_log(&mut self, cx: &mut Cx<'_>, last: LogId, keep_from: Index) {
+    pub(crate) fn trim_log(&mut self, cx: &mut Cx<'_>, last: LogId, keep_from: Index) {
         let tail = storage::start_of_tail(cx.disk, last, &self.config);
         storage::trim(cx.disk, &mut self.log, last, keep_from.min(tail));
     }
 
     /// Sends the saved snapshot to a follower that needs entries which are no longer in the log.
-    pub fn send_snapshot(&mut self, cx: &mut Cx<'_>, slot: usize) {
+    pub(crate) fn send_snapshot(&mut self, cx: &mut Cx<'_>, slot: usize) {
         let (last, state) = storage::read_snapshot(cx.disk).expect("a trimmed log has a snapshot");
         let (state, bytes) = (Bytes::from(state), state.len());
         cx.note("sent snapshot", format_args!("up to {last} to {}", self.peers[slot]));
@@ -55,7 +61,7 @@ impl Node {
     }
 
     /// Handles an `InstallSnapshot` RPC (figure 13, receiver implementation).
-    pub fn on_install_snapshot(
+    pub(crate) fn on_install_snapshot(
         &mut self,
         cx: &mut Cx<'_>,
         from: NodeId,

@@ -272,8 +272,7 @@ impl Default for Config {
 }
 
 /// A safe way to differ from the Raft of lab 2, which an implementation can
-/// [declare](crate::Consensus::freedoms). The scenarios notice the first four by themselves. Added
-/// in version 0.7.0.
+/// [declare](crate::Consensus::freedoms). The scenarios notice the first four by themselves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Freedom {
@@ -286,9 +285,9 @@ pub enum Freedom {
     DropsStaleRequests,
     /// A candidate doesn't repeat a lost vote request, but waits for its next election.
     RequestsVotesOnce,
-    /// The Raft saves nothing, so no server may restart. Added in version 0.8.0.
+    /// The Raft saves nothing, so no server may restart.
     NoDisk,
     /// The Raft never compacts its log, so the scenarios of lab 2 don't call
-    /// [`snapshot`](crate::Consensus::snapshot). Added in version 0.8.0.
+    /// [`snapshot`](crate::Consensus::snapshot).
     NoSnapshots,
 }

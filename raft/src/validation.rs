@@ -54,7 +54,7 @@ impl Node {
     /// Checks everything about a message that doesn't depend on this server's log. Returns the
     /// sender's slot, which is its position in `peers`. If the servers can change, any server may
     /// send requests.
-    pub fn validate(
+    pub(crate) fn validate(
         &self,
         from: NodeId,
         message: &Message,

@@ -100,7 +100,7 @@ impl Clerk {
         }
     }
 
-    /// Starts to read the value of a key. Added in version 0.6.0.
+    /// Starts to read the value of a key.
     ///
     /// # Panics
     /// Like [`start`](Clerk::start).
@@ -108,7 +108,7 @@ impl Clerk {
         self.start(cx, kv::Op::Get { key: key.into() });
     }
 
-    /// Starts to set the value of a key. Added in version 0.6.0.
+    /// Starts to set the value of a key.
     ///
     /// # Panics
     /// Like [`start`](Clerk::start).
@@ -121,7 +121,7 @@ impl Clerk {
         self.start(cx, kv::Op::Put { key: key.into(), value: value.into() });
     }
 
-    /// Starts to append to the value of a key. Added in version 0.6.0.
+    /// Starts to append to the value of a key.
     ///
     /// # Panics
     /// Like [`start`](Clerk::start).

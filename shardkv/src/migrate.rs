@@ -57,7 +57,7 @@ struct Transfer {
 
 impl ShardMigrator {
     /// Creates a migrator for a new term.
-    pub fn new<M>(cx: &mut Context<'_, M>, term: Term, masters: &[NodeId]) -> Self {
+    pub(crate) fn new<M>(cx: &mut Context<'_, M>, term: Term, masters: &[NodeId]) -> Self {
         Self {
             term,
             master: rsm::Clerk::new(ClientId::random(cx.rng), masters.to_vec()),
@@ -72,13 +72,13 @@ impl ShardMigrator {
     }
 
     /// Returns the term in which this server leads.
-    pub fn term(&self) -> Term {
+    pub(crate) fn term(&self) -> Term {
         self.term
     }
 
     /// Reacts to newly applied entries, and asks the master for the next configuration if that is
     /// due. Returns the next operation to propose, or `None` if there is none.
-    pub fn next_proposal<M>(
+    pub(crate) fn next_proposal<M>(
         &mut self,
         cx: &mut Context<'_, Message<M>>,
         store: &Store,
@@ -120,14 +120,14 @@ impl ShardMigrator {
 
     /// Makes the next query to the master due now. It is sent as soon as the group has finished its
     /// configuration.
-    pub fn poll_now<M>(&mut self, cx: &Context<'_, M>) {
+    pub(crate) fn poll_now<M>(&mut self, cx: &Context<'_, M>) {
         if let Some(due) = &mut self.next_poll {
             *due = cx.now.min(*due);
         }
     }
 
     /// Handles an answer from the master.
-    pub fn on_master_reply<M>(
+    pub(crate) fn on_master_reply<M>(
         &mut self,
         cx: &mut Context<'_, Message<M>>,
         store: &Store,
@@ -149,7 +149,7 @@ impl ShardMigrator {
     }
 
     /// Handles another group's answer to an install request.
-    pub fn on_store_reply<M>(
+    pub(crate) fn on_store_reply<M>(
         &mut self,
         cx: &mut Context<'_, Message<M>>,
         from: NodeId,
@@ -181,7 +181,7 @@ impl ShardMigrator {
     }
 
     /// Repeats requests that have timed out.
-    pub fn on_wakeup<M>(&mut self, cx: &mut Context<'_, Message<M>>) {
+    pub(crate) fn on_wakeup<M>(&mut self, cx: &mut Context<'_, Message<M>>) {
         self.master.on_wakeup(cx);
         for transfer in self.transfers.values_mut() {
             transfer.clerk.on_wakeup(cx);
@@ -189,7 +189,7 @@ impl ShardMigrator {
     }
 
     /// Turns to another server if a clerk waits for `peer`, because the connection to it broke.
-    pub fn on_lost<M>(&mut self, cx: &mut Context<'_, Message<M>>, peer: NodeId) {
+    pub(crate) fn on_lost<M>(&mut self, cx: &mut Context<'_, Message<M>>, peer: NodeId) {
         self.master.on_lost(cx, peer);
         for transfer in self.transfers.values_mut() {
             transfer.clerk.on_lost(cx, peer);
@@ -197,7 +197,7 @@ impl ShardMigrator {
     }
 
     /// Returns when to call [`on_wakeup`](Self::on_wakeup) next.
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         let clerks = self.transfers.values().filter_map(|it| it.clerk.next_wakeup());
         let poll = self.next_poll.filter(|_| self.settled);
         clerks.chain(self.master.next_wakeup()).chain(poll).min()

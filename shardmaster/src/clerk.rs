@@ -4,8 +4,7 @@ use crate::{ConfigNum, Gid, Op, Reply, Shard};
 use kvraft::rsm::{self, Answer, ClientId, ClientMessage, Outcome, Seq};
 use labrpc::{Context, Instant, NodeId};
 
-/// A client of the shard master: an [`rsm::Clerk`] with one method per operation. Added in
-/// version 0.6.0.
+/// A client of the shard master: an [`rsm::Clerk`] with one method per operation.
 ///
 /// It runs one operation at a time, finds the leader, and never gives up. Each operation takes
 /// effect once.

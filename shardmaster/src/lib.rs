@@ -103,7 +103,7 @@
 
 #[cfg(feature = "balance")]
 mod balance;
-#[cfg(feature = "clerk")]
+#[cfg(feature = "reference")]
 mod clerk;
 mod config;
 #[cfg(feature = "reference")]
@@ -112,7 +112,7 @@ mod op;
 
 #[cfg(feature = "balance")]
 pub use balance::balance;
-#[cfg(feature = "clerk")]
+#[cfg(feature = "reference")]
 pub use clerk::Clerk;
 pub use config::{Config, ConfigNum, Gid, SHARDS, Shard};
 #[cfg(feature = "reference")]

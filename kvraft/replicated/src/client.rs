@@ -4,8 +4,6 @@
 //! Both find the leader, and retry a call until it gets a reply or times out. A write takes effect
 //! at most once, and exactly once on success. Clients follow membership changes, and never use a
 //! server of another cluster. Clones share one thread and its connections.
-//!
-//! Added in version 0.6.0.
 
 // Each module uses only the modules below it. Those from `caller` on have no clock, thread or
 // socket, so the simulator runs them too.

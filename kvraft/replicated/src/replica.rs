@@ -252,7 +252,7 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Does what [`stop`](Replica::stop) does, without blocking. Await it before an asynchronous
-    /// task drops the last clone, which would block. Added in version 0.6.0.
+    /// task drops the last clone, which would block.
     pub fn shutdown(&self) -> Pending<Result<(), ServerError>> {
         self.thread.stopper.stop();
         self.wait_for_status(|it| it.ended.clone())

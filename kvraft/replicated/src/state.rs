@@ -1,12 +1,12 @@
 //! Encodes, freezes and compares the values of a machine. `docs/internals/LIBRARY.md` has the design.
 
-pub mod cbor;
-pub mod check;
-pub mod difference;
-pub mod digest;
-pub mod frozen;
-pub mod handover;
-pub mod lost_fields;
-pub mod parts;
+pub(crate) mod cbor;
+pub(crate) mod check;
+pub(crate) mod difference;
+pub(crate) mod digest;
+pub(crate) mod frozen;
+pub(crate) mod handover;
+pub(crate) mod lost_fields;
+pub(crate) mod parts;
 #[cfg(test)]
 mod tests;

@@ -103,7 +103,7 @@ pub struct Totals {
     pub replacements: u64,
     /// States that a server has compared with another server's, as real servers do.
     pub comparisons: u64,
-    /// Calls that were refused with [`Error::Busy`](crate::Error::Busy). Added in version 0.8.0.
+    /// Calls that were refused with [`Error::Busy`](crate::Error::Busy).
     pub busy: u64,
 }
 
@@ -159,7 +159,7 @@ impl<M: Testable> Simulation<M> {
     }
 
     /// Adds bursts of this many calls at once, at one server or spread over all. `next` returns
-    /// the operation of each call, and no call is repeated. Added in version 0.8.0.
+    /// the operation of each call, and no call is repeated.
     ///
     /// A burst begins a few seconds after the one before has ended. One more follows the faults:
     /// each of its calls must succeed or be refused, and the leader must stay.
@@ -177,8 +177,7 @@ impl<M: Testable> Simulation<M> {
     }
 
     /// Lets each operation and each expiry take this long. The server does nothing else meanwhile.
-    /// In half of the runs, one server takes twice as long. By default, they take no time. Added in
-    /// version 0.8.0.
+    /// In half of the runs, one server takes twice as long. By default, they take no time.
     ///
     /// # Panics
     /// If the time exceeds 100 ms.

@@ -2,8 +2,6 @@
 //!
 //! [`StoreAdmin`] does for a program what `kvraft join`, `leave`, `move` and `balance` do, and
 //! these commands call it. The example `sharded` runs a whole store in one program.
-//!
-//! Added in version 0.8.0.
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
 
@@ -23,27 +21,20 @@
 // | `client` | a connection to one server |
 
 mod change;
-#[doc(hidden)]
-pub mod client;
+pub(crate) mod client;
 mod join;
-#[doc(hidden)]
-pub mod links;
+pub(crate) mod links;
 mod losses;
-#[doc(hidden)]
-pub mod one_store;
-#[doc(hidden)]
-pub mod operator;
-#[doc(hidden)]
-pub mod readiness;
-#[doc(hidden)]
-pub mod rest;
+pub(crate) mod one_store;
+pub(crate) mod operator;
+pub(crate) mod readiness;
+pub(crate) mod rest;
 mod retry;
 mod store_admin;
 
 pub use change::Change;
 pub use join::JoinOptions;
-#[doc(hidden)]
-pub use join::choose_layout;
+pub(crate) use join::choose_layout;
 #[doc(inline)]
 pub use kvraft_engine::slots::{SLOTS, Slot, slot_of, slot_of_database};
 #[doc(inline)]

@@ -23,8 +23,7 @@ pub use kvraft_host::host_and_port;
 pub use paths::expand_paths;
 pub use signals::on_stop;
 pub use sizes::size;
-#[doc(hidden)]
-pub use start::Start;
+pub(crate) use start::Start;
 
 use crate::access::Access;
 use crate::dispatch::StoreDispatch;

@@ -2,13 +2,13 @@
 
 /// Decodes UTF-8, or the UTF-16 that a byte order mark announces, as programs on Windows write it.
 /// It never guesses, because a wrong guess would change a password.
-pub fn decode(bytes: &[u8]) -> Option<String> {
+pub(crate) fn decode(bytes: &[u8]) -> Option<String> {
     let (text, _, is_damaged) = encoding_rs::UTF_8.decode(bytes);
     (!is_damaged).then(|| text.into_owned())
 }
 
 /// Returns advice for a text that isn't valid TOML, if an editor doesn't show the likely cause.
-pub fn invisible_mistake(text: &str) -> Option<&'static str> {
+pub(crate) fn invisible_mistake(text: &str) -> Option<&'static str> {
     if text.contains('\r') && !text.contains('\n') {
         Some("Its lines end with CR alone: save it with LF or CR LF")
     } else if text.contains(['\u{a0}', '“', '”']) {
@@ -18,7 +18,7 @@ pub fn invisible_mistake(text: &str) -> Option<&'static str> {
     }
 }
 
-pub fn boolean(text: &str) -> Option<bool> {
+pub(crate) fn boolean(text: &str) -> Option<bool> {
     match text.trim().to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Some(true),
         "false" | "no" | "off" | "0" => Some(false),
@@ -27,7 +27,7 @@ pub fn boolean(text: &str) -> Option<bool> {
 }
 
 /// Logs a warning if a password has a character that probably wasn't meant as a part of it.
-pub fn warn_of_odd_password(password: &str, name: &str) {
+pub(crate) fn warn_of_odd_password(password: &str, name: &str) {
     let is_odd = |it: &char| it.is_whitespace() || ['"', '\'', '\u{feff}'].contains(it);
     let mut ends = password.chars().next().into_iter().chain(password.chars().next_back());
     if let Some(odd) = ends.find(is_odd) {

@@ -1,5 +1,7 @@
 //! Tests of one server or one clerk alone. Tests of clusters under faults are in `tests/scenarios`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod clerk_runner;
 mod purse;
 mod raft_setup;

@@ -1,5 +1,7 @@
 //! Tests of the encoding.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod agreement;
 mod allocation;
 mod bytes;

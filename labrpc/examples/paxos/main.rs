@@ -5,6 +5,8 @@
 //! cargo run -p labrpc --example paxos -- --bug
 //! ```
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 pub(crate) mod protocol;
 
 use labrpc::{Simulation, World};

@@ -2,6 +2,8 @@
 //! with the arguments 0, 1 and 2. Kill and restart them: the value stays until you delete
 //! `paxos-data`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 #[path = "../../examples/paxos/protocol.rs"]
 mod protocol;
 

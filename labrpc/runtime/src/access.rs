@@ -94,7 +94,7 @@ impl fmt::Debug for Guard {
 }
 
 impl Guard {
-    pub fn new(record: Record) -> Self {
+    pub(crate) fn new(record: Record) -> Self {
         Self { record, ..Self::default() }
     }
 
@@ -102,7 +102,12 @@ impl Guard {
     ///
     /// # Errors
     /// If the access is weaker than the record. The text says what the server had, and has now.
-    pub fn start(&mut self, access: Access, has_tls: bool, is_new: bool) -> Result<(), String> {
+    pub(crate) fn start(
+        &mut self,
+        access: Access,
+        has_tls: bool,
+        is_new: bool,
+    ) -> Result<(), String> {
         let record = &mut self.record;
         if !access.may_weaken {
             if access.login < record.login {
@@ -123,32 +128,32 @@ impl Guard {
     }
 
     /// Reads the passwords again, because those of users change while the server runs.
-    pub fn refresh(&mut self) {
+    pub(crate) fn refresh(&mut self) {
         if let Some(access) = &self.access {
             self.record.keys.set_passwords(&(access.passwords)());
         }
     }
 
     /// Notes that all members have this server's login, and have proved a present password.
-    pub fn on_agreement(&mut self) {
+    pub(crate) fn on_agreement(&mut self) {
         let may_weaken = self.access.as_ref().is_some_and(|it| it.may_weaken);
         self.record.needs_proofs = self.record.login != Login::Open && !may_weaken;
         self.record.keys.forget_former();
     }
 
     /// Returns whether this server has yet to compare its login with those of the others.
-    pub fn is_unchecked(&self) -> bool {
+    pub(crate) fn is_unchecked(&self) -> bool {
         self.access.is_some() && !self.record.is_checked
     }
 
     /// Returns what version 0.8.0 would say of this server's password.
-    pub fn checksum(&self) -> Option<u32> {
+    pub(crate) fn checksum(&self) -> Option<u32> {
         let access = self.access.as_ref().filter(|it| it.has_checksum)?;
         access.login.checksum((access.passwords)().first()?)
     }
 
     /// Returns whether only a proof shows that a server has answered at its address.
-    pub fn distrusts_listeners(&self) -> bool {
+    pub(crate) fn distrusts_listeners(&self) -> bool {
         self.record.needs_proofs && !self.record.has_tls
     }
 }

@@ -161,7 +161,7 @@ pub(crate) struct Clients {
 
 impl Clients {
     /// Accepts this many clients, if the system allows it.
-    pub fn new(limit: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         Self {
             connections: Slab::new(),
             places: Places::new(limit),
@@ -175,7 +175,7 @@ impl Clients {
         }
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.connections.len()
     }
 
@@ -184,7 +184,7 @@ impl Clients {
     }
 
     /// Adds a connection that was accepted at the time `since`, and returns its number.
-    pub fn add(&mut self, stream: Stream, since: Instant, place: Place) -> usize {
+    pub(crate) fn add(&mut self, stream: Stream, since: Instant, place: Place) -> usize {
         self.places.add(self.next_number(), place);
         self.connections.insert(Client {
             stream,
@@ -199,11 +199,11 @@ impl Clients {
     }
 
     /// Returns the number that the next connection gets.
-    pub fn next_number(&self) -> usize {
+    pub(crate) fn next_number(&self) -> usize {
         self.connections.vacant_key()
     }
 
-    pub fn on_event(&mut self, client: usize, event: &mio::event::Event) {
+    pub(crate) fn on_event(&mut self, client: usize, event: &mio::event::Event) {
         if let Some(connection) = self.connections.get_mut(client) {
             connection.stream.on_event(event);
             self.touched.push(client);
@@ -212,12 +212,12 @@ impl Clients {
     }
 
     /// Returns whether there may be input that the system won't report again.
-    pub fn has_unread(&self) -> bool {
+    pub(crate) fn has_unread(&self) -> bool {
         !self.unread.is_empty()
     }
 
     /// Returns whether there is output that the system would take now.
-    pub fn can_send(&self) -> bool {
+    pub(crate) fn can_send(&self) -> bool {
         !self.touched.is_empty()
     }
 
@@ -229,7 +229,7 @@ impl Clients {
     }
 
     /// Reads what clients have sent, and passes it to `frontend`. The clients take turns.
-    pub fn read<P: Process>(
+    pub(crate) fn read<P: Process>(
         &mut self,
         frontend: &mut impl Frontend<P>,
         buffer: &mut [u8],
@@ -287,17 +287,17 @@ impl Clients {
     }
 
     /// Closes all connections, at the end of the node.
-    pub fn close_all(&mut self) {
+    pub(crate) fn close_all(&mut self) {
         self.connections.clear();
     }
 
     /// Returns whether all answers are sent.
-    pub fn is_flushed(&self) -> bool {
+    pub(crate) fn is_flushed(&self) -> bool {
         self.connections.iter().all(|(_, it)| it.dropped.is_some() || it.stream.is_flushed())
     }
 
     /// Sends the answers of `frontend`, and the rest of earlier answers.
-    pub fn write<P: Process>(&mut self, frontend: &mut impl Frontend<P>, now: Instant) {
+    pub(crate) fn write<P: Process>(&mut self, frontend: &mut impl Frontend<P>, now: Instant) {
         while let Some(Output { client, bytes, close, has_more }) = frontend.next_output() {
             if let Some(connection) = self.connections.get_mut(client) {
                 connection.queue(bytes);

@@ -189,7 +189,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If the folder belongs to another server or to a cluster of other servers, or can't be read.
-    pub fn load(
+    pub(crate) fn load(
         folder: &Path,
         me: u16,
         servers: &[String],
@@ -230,7 +230,7 @@ impl Cluster {
 
     /// Returns how this server introduces itself to another. The details lack what only the
     /// connection knows.
-    pub fn hello(&self, to: u16) -> Hello {
+    pub(crate) fn hello(&self, to: u16) -> Hello {
         let (servers, folders) = (self.servers.clone(), self.folders.clone());
         Hello {
             from: self.me,
@@ -255,17 +255,17 @@ impl Cluster {
     }
 
     /// Returns the id of the cluster, if this server has it.
-    pub fn id(&self) -> Option<u64> {
+    pub(crate) fn id(&self) -> Option<u64> {
         self.membership.id()
     }
 
     /// Returns whether this server may vote and acknowledge.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         matches!(self.membership, Membership::Complete(_))
     }
 
     /// Returns the addresses of the servers that have not been heard from.
-    pub fn missing(&self) -> Vec<&str> {
+    pub(crate) fn missing(&self) -> Vec<&str> {
         let others = self.servers.iter().zip(&self.others).enumerate();
         others
             .filter(|(number, (_, heard))| *number != usize::from(self.me) && heard.is_none())
@@ -274,7 +274,7 @@ impl Cluster {
     }
 
     /// Checks that another server is of the same cluster, and doesn't use an old folder.
-    pub fn check_sender(&self, hello: &Hello) -> Result<(), String> {
+    pub(crate) fn check_sender(&self, hello: &Hello) -> Result<(), String> {
         match (hello.membership.id(), self.membership.id()) {
             // A server with a new folder has nothing to say yet.
             (None, _) => return Ok(()),
@@ -294,7 +294,7 @@ impl Cluster {
     }
 
     /// Does [`check_sender`](Self::check_sender), and saves the numbers of new folders.
-    pub fn check(&mut self, hello: &Hello) -> Result<(), String> {
+    pub(crate) fn check(&mut self, hello: &Hello) -> Result<(), String> {
         self.check_sender(hello)?;
         if hello.membership == Membership::None {
             return Ok(());
@@ -324,7 +324,7 @@ impl Cluster {
 
     /// Checks that this server has not got another folder since, according to a server of the same
     /// cluster.
-    pub fn check_own_folder(&self, hello: &Hello) -> Result<(), Error> {
+    pub(crate) fn check_own_folder(&self, hello: &Hello) -> Result<(), Error> {
         let me = usize::from(self.me);
         let is_old = hello.folders.get(me) > self.folders.get(me);
         if is_old && hello.membership != Membership::None && self.membership != Membership::None {
@@ -335,7 +335,7 @@ impl Cluster {
 
     /// Returns whether a server has got another folder than the one with which it introduced
     /// itself.
-    pub fn has_later_folder(&self, hello: &Hello) -> bool {
+    pub(crate) fn has_later_folder(&self, hello: &Hello) -> bool {
         let from = usize::from(hello.from);
         // A new folder has no number yet.
         hello.membership != Membership::None && hello.folders.get(from) < self.folders.get(from)
@@ -348,7 +348,7 @@ impl Cluster {
     /// # Errors
     /// If the disk can't store this. Then it holds only until this server ends, unless another one
     /// has stored it.
-    pub fn disown(&mut self, server: u16) -> Result<(), Error> {
+    pub(crate) fn disown(&mut self, server: u16) -> Result<(), Error> {
         if let Some(number) = self.folders.get_mut(usize::from(server)) {
             *number = number.saturating_add(1);
         } else {
@@ -362,7 +362,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If this server must not take part.
-    pub fn on_hello(
+    pub(crate) fn on_hello(
         &mut self,
         server: u16,
         theirs: Membership,

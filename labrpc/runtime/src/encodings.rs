@@ -11,7 +11,7 @@
 
 use crate::cluster::{Details, Hello, News};
 
-pub const LISTED: &str = " of a changed list";
+pub(crate) const LISTED: &str = " of a changed list";
 
 const NEWS: [News; 3] = [News::HasList, News::Removed, News::OldCopy];
 
@@ -19,7 +19,7 @@ const NEWS: [News; 3] = [News::HasList, News::Removed, News::OldCopy];
 const NO_NEWS: u32 = u32::MAX;
 
 impl Hello {
-    pub fn encode_into(mut self, bytes: &mut Vec<u8>) {
+    pub(crate) fn encode_into(mut self, bytes: &mut Vec<u8>) {
         let news = NEWS.iter().position(|it| Some(*it) == self.news).map(|it| it as u32);
         if let Some(details) = &self.details {
             self.folders.push(news.unwrap_or(NO_NEWS));
@@ -35,7 +35,7 @@ impl Hello {
         bytes.extend(self.address.unwrap_or_default().bytes());
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let (mut hello, address) =
             labgob::decode_prefix::<Self>(bytes).map_err(|error| format!("invalid: {error}"))?;
         if address.len() > 300

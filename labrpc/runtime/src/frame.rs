@@ -89,7 +89,7 @@ pub(crate) struct Held {
 impl Messages {
     /// Adds a message that `write` encodes. Drops it if too many bytes of such messages wait here
     /// and in `others`, or if it is long and waits already.
-    pub fn add(&mut self, others: &[&Self], write: impl FnOnce(&mut Vec<u8>)) {
+    pub(crate) fn add(&mut self, others: &[&Self], write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.short.len();
         write_frame(Kind::Message, &mut self.short, write);
         if self.short.len() - start <= HEADER + FRAME_LIMIT {
@@ -110,7 +110,7 @@ impl Messages {
 
     /// Drops the rest of a burst that a slow link hasn't carried in time. Call this after messages
     /// were added.
-    pub fn expire(&mut self, now: Instant) {
+    pub(crate) fn expire(&mut self, now: Instant) {
         let mut ahead = 0;
         self.long.retain_mut(|(message, since)| {
             let stays = now < *since.get_or_insert(now) + BURST_TIME || ahead <= QUEUE_LIMIT;
@@ -120,12 +120,12 @@ impl Messages {
     }
 
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.short.is_empty() && self.long.is_empty()
     }
 
     #[inline]
-    pub fn is_sending_huge(&self) -> bool {
+    pub(crate) fn is_sending_huge(&self) -> bool {
         self.long.front().is_some_and(|(message, _)| message.len() > HUGE)
     }
 
@@ -134,7 +134,7 @@ impl Messages {
     }
 
     /// Moves all messages to the end of `to`. None of them may have been sent in part.
-    pub fn move_to(&mut self, to: &mut Self) {
+    pub(crate) fn move_to(&mut self, to: &mut Self) {
         if !self.is_empty() {
             to.short.append(&mut self.short);
             to.long.append(&mut self.long);
@@ -143,7 +143,7 @@ impl Messages {
 
     /// Moves to `output` what to send next: all short messages, and one part of a long one. Returns
     /// whether there was anything.
-    pub fn take(&mut self, output: &mut Vec<u8>) -> bool {
+    pub(crate) fn take(&mut self, output: &mut Vec<u8>) -> bool {
         let before = output.len();
         output.append(&mut self.short);
         if let Some((message, _)) = self.long.front() {
@@ -183,7 +183,7 @@ pub(crate) struct FrameReader {
 
 impl FrameReader {
     /// Adds bytes that have arrived.
-    pub fn receive(&mut self, bytes: &[u8]) {
+    pub(crate) fn receive(&mut self, bytes: &[u8]) {
         if self.used > 0 {
             self.input.drain(..self.used);
             self.used = 0;
@@ -196,7 +196,7 @@ impl FrameReader {
     ///
     /// # Errors
     /// If the other side doesn't speak this protocol in this version.
-    pub fn next_frame(&mut self) -> Result<Option<(Kind, &[u8])>, String> {
+    pub(crate) fn next_frame(&mut self) -> Result<Option<(Kind, &[u8])>, String> {
         if self.is_long_read {
             self.is_long_read = false;
             self.long.clear();

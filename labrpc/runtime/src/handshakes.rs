@@ -20,7 +20,7 @@ pub(crate) struct Queues {
 
 impl Queues {
     #[inline]
-    pub fn push(&mut self, number: usize, stream: &Stream) {
+    pub(crate) fn push(&mut self, number: usize, stream: &Stream) {
         if stream.is_handshaking() && stream.has_bytes() {
             self.handshakes.push_back(number);
         } else {
@@ -30,7 +30,7 @@ impl Queues {
 
     /// Lets some handshakes queue with the other connections, so that neither kind starves.
     #[inline]
-    pub fn begin_turn(&mut self) {
+    pub(crate) fn begin_turn(&mut self) {
         if !self.handshakes.is_empty() && self.left_in_round == 0 {
             self.connected.extend(self.handshakes.drain(..self.handshakes.len().min(PER_TURN)));
             self.left_in_round = self.connected.len();
@@ -38,17 +38,17 @@ impl Queues {
     }
 
     #[inline]
-    pub fn pop(&mut self) -> Option<usize> {
+    pub(crate) fn pop(&mut self) -> Option<usize> {
         self.left_in_round = self.left_in_round.saturating_sub(1);
         self.connected.pop_front()
     }
 
     /// Returns how many connections [`pop`](Self::pop) has for this turn.
-    pub fn ready(&self) -> usize {
+    pub(crate) fn ready(&self) -> usize {
         self.connected.len()
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.connected.is_empty() && self.handshakes.is_empty()
     }
 }

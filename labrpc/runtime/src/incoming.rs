@@ -45,7 +45,7 @@ pub(crate) struct Incoming {
 
 impl Incoming {
     /// Takes a connection that was accepted at the time `since`.
-    pub fn new(stream: Stream, since: Instant) -> Self {
+    pub(crate) fn new(stream: Stream, since: Instant) -> Self {
         Self {
             stream,
             frames: FrameReader::default(),
@@ -61,17 +61,17 @@ impl Incoming {
     }
 
     /// Returns the introduction of the other side, accepted or not.
-    pub fn sender(&self) -> Option<&Hello> {
+    pub(crate) fn sender(&self) -> Option<&Hello> {
         self.hello.as_ref().or(self.claim.as_ref())
     }
 
     /// Returns when the connection is closed, unless its introduction is accepted.
-    pub fn expiry(&self) -> Instant {
+    pub(crate) fn expiry(&self) -> Instant {
         self.since + HANDSHAKE_LIMIT
     }
 
     /// Returns where the sender of a hello is, for the log.
-    pub fn origin(&mut self, hello: &Hello) -> String {
+    pub(crate) fn origin(&mut self, hello: &Hello) -> String {
         let source = self.stream.socket().peer_addr().ok().map(|it| it.ip());
         match (hello.details.as_ref().and_then(|it| it.listen), source) {
             (Some(listen), Some(ip)) if listen.ip().is_unspecified() || listen.ip() == ip => {
@@ -86,12 +86,12 @@ impl Incoming {
 
     /// Returns whether to read on. Frames after a claim wait, so few of them are read: enough to
     /// notice if the sender has ended.
-    pub fn wants_input(&self) -> bool {
+    pub(crate) fn wants_input(&self) -> bool {
         self.claim.is_none() || self.bytes_read < READ_AT_ONCE
     }
 
     /// Reads what has arrived, up to a limit. Returns false at the end of the input.
-    pub fn read(&mut self, buffer: &mut [u8]) -> io::Result<bool> {
+    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<bool> {
         if self.stream.unsent() > 0 {
             // After an error, the input may still be readable.
             let _ = self.stream.flush();
@@ -112,7 +112,12 @@ impl Incoming {
     }
 
     /// Checks that an introduction is meant for this server.
-    pub fn check_hello(&self, hello: &Hello, me: u16, servers: &[String]) -> Result<(), String> {
+    pub(crate) fn check_hello(
+        &self,
+        hello: &Hello,
+        me: u16,
+        servers: &[String],
+    ) -> Result<(), String> {
         if !are_same_servers(&hello.servers, servers) {
             return Err(format!(
                 "server {} was started with the servers {}, and server {} with {}",
@@ -150,7 +155,7 @@ impl Incoming {
     }
 
     /// Keeps an introduction until its sender has answered a challenge.
-    pub fn await_proof(&mut self, hello: Hello, servers: &[String]) -> Result<(), String> {
+    pub(crate) fn await_proof(&mut self, hello: Hello, servers: &[String]) -> Result<(), String> {
         if self.challenge.is_none() {
             let connection = hello.details.as_ref().map_or(0, |it| it.connection);
             let mut challenge = Challenge::new(servers, hello.from, hello.to, connection);
@@ -165,7 +170,7 @@ impl Incoming {
 
     /// Takes a proof, and answers it if it is right and meant for server `me`. Returns the
     /// introduction that has waited for it.
-    pub fn on_proof(
+    pub(crate) fn on_proof(
         &mut self,
         proof: &Proof,
         keys: &Keys,
@@ -183,27 +188,27 @@ impl Incoming {
     }
 
     /// Keeps an introduction as a claim.
-    pub fn hold(&mut self, hello: Hello) {
+    pub(crate) fn hold(&mut self, hello: Hello) {
         self.hello = None;
         self.claim = Some(hello);
     }
 
     /// Believes an introduction, so that messages can follow.
-    pub fn accept(&mut self, hello: Hello) {
+    pub(crate) fn accept(&mut self, hello: Hello) {
         self.hello = Some(hello);
         self.claim = None;
         self.frames.is_trusted = true;
     }
 
     /// Tells the other side that this server's connection to it has this id.
-    pub fn confirm(&mut self, connection: u64) {
+    pub(crate) fn confirm(&mut self, connection: u64) {
         if self.stream.unsent() < MAX_UNSENT {
             self.reply(Kind::Hello, &labgob::encode(&connection));
         }
     }
 
     /// Tells the other side why its connection is closed.
-    pub fn refuse(&mut self, why: &str) {
+    pub(crate) fn refuse(&mut self, why: &str) {
         self.reply(Kind::Refusal, why.as_bytes());
     }
 

@@ -29,12 +29,12 @@ const NO_SYNC: u64 = u64::MAX;
 pub(crate) struct SharedStream(Arc<Mutex<Stream>>);
 
 impl SharedStream {
-    pub fn new(stream: Stream) -> Self {
+    pub(crate) fn new(stream: Stream) -> Self {
         Self(Arc::new(Mutex::new(stream)))
     }
 
     #[inline]
-    pub fn lock(&self) -> MutexGuard<'_, Stream> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Stream> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -70,7 +70,7 @@ pub(crate) struct Keepalive {
 impl Keepalive {
     /// Starts the thread, which sets `is_busy` while it sends keepalives for a long turn. Call this
     /// from the thread of the loop. The thread calls `on_life` at each look, unless the loop hangs.
-    pub fn start(
+    pub(crate) fn start(
         &self,
         options: KeepaliveOptions,
         is_busy: Arc<AtomicBool>,
@@ -83,32 +83,32 @@ impl Keepalive {
     }
 
     /// Replaces the connections and what is sent there.
-    pub fn set_targets(&self, targets: Vec<Target>) {
+    pub(crate) fn set_targets(&self, targets: Vec<Target>) {
         *self.activity.targets.lock().unwrap_or_else(PoisonError::into_inner) = targets;
     }
 
     /// Returns how often the thread has looked at the loop. This stands still in a frozen process,
     /// but not during a slow sync.
-    pub fn looks(&self) -> u32 {
+    pub(crate) fn looks(&self) -> u32 {
         self.activity.looks.load(Relaxed)
     }
 
-    pub fn begin_turn(&mut self) {
+    pub(crate) fn begin_turn(&mut self) {
         self.end_sync();
         self.advance();
     }
 
     /// Notes that the loop waits for events. `is_sending` says that a long message is on its way.
-    pub fn end_turn(&mut self, is_sending: bool) {
+    pub(crate) fn end_turn(&mut self, is_sending: bool) {
         self.activity.is_sending.store(is_sending, Relaxed);
         self.advance();
     }
 
-    pub fn begin_sync(&self, bytes: u64) {
+    pub(crate) fn begin_sync(&self, bytes: u64) {
         self.activity.sync_bytes.store(bytes, Relaxed);
     }
 
-    pub fn end_sync(&self) {
+    pub(crate) fn end_sync(&self) {
         self.activity.sync_bytes.store(NO_SYNC, Relaxed);
     }
 
@@ -153,7 +153,7 @@ fn watch(
 }
 
 impl Target {
-    pub fn new(stream: &SharedStream, frames: Vec<u8>) -> Self {
+    pub(crate) fn new(stream: &SharedStream, frames: Vec<u8>) -> Self {
         Self { stream: Arc::downgrade(&stream.0), frames }
     }
 

@@ -1,7 +1,7 @@
 //! Connections that a node opens as a client of other clusters.
 
 mod names;
-pub mod poller;
+pub(crate) mod poller;
 #[cfg(test)]
 mod tests;
 

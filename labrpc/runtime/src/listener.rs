@@ -87,7 +87,7 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    pub fn new(token: Token, what: &'static str) -> Self {
+    pub(crate) fn new(token: Token, what: &'static str) -> Self {
         Self {
             sockets: Vec::new(),
             delayed: Vec::new(),
@@ -99,13 +99,17 @@ impl Listeners {
     }
 
     /// Opens a port.
-    pub fn open(&mut self, poll: &Poll, address: SocketAddr) -> Result<(), Error> {
+    pub(crate) fn open(&mut self, poll: &Poll, address: SocketAddr) -> Result<(), Error> {
         self.listen(poll.registry(), address).map_err(|error| cannot_listen(address, &error))
     }
 
     /// Opens a port whose events go to this registry. If the process has no free descriptor, leaves
     /// that to [`open_delayed`](Self::open_delayed).
-    pub fn open_soon(&mut self, registry: &Registry, address: SocketAddr) -> Result<(), Error> {
+    pub(crate) fn open_soon(
+        &mut self,
+        registry: &Registry,
+        address: SocketAddr,
+    ) -> Result<(), Error> {
         match self.listen(registry, address) {
             Err(error) if lacks_descriptors(&error) => {
                 warn!("{}. This server tries again", cannot_listen(address, &error));
@@ -118,7 +122,7 @@ impl Listeners {
     }
 
     /// Tries again to open ports. Call this before [`accept`](Self::accept).
-    pub fn open_delayed(&mut self, registry: &Registry, now: Instant) {
+    pub(crate) fn open_delayed(&mut self, registry: &Registry, now: Instant) {
         for address in std::mem::take(&mut self.delayed) {
             if let Err(error) = self.listen(registry, address) {
                 if !lacks_descriptors(&error) && now >= self.next_warning {
@@ -140,7 +144,7 @@ impl Listeners {
     }
 
     /// Opens those of several ports that no other program uses, and logs the others.
-    pub fn open_if_free(&mut self, poll: &Poll, addresses: &[SocketAddr]) {
+    pub(crate) fn open_if_free(&mut self, poll: &Poll, addresses: &[SocketAddr]) {
         for address in addresses {
             if let Err(why) = self.open_soon(poll.registry(), *address) {
                 warn!("{why}");
@@ -149,18 +153,18 @@ impl Listeners {
     }
 
     /// Closes all ports.
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         *self = Self::new(self.token, self.what);
     }
 
     /// Returns whether to [`accept`](Self::accept) now without an event.
-    pub fn is_due(&self, now: Instant) -> bool {
+    pub(crate) fn is_due(&self, now: Instant) -> bool {
         self.retry_at.is_some_and(|at| at <= now)
     }
 
     /// Accepts the next connection that waits, if there is one. Also returns the address of the
     /// other side, which a socket forgets at a reset.
-    pub fn accept(&mut self, now: Instant) -> Option<(TcpStream, SocketAddr)> {
+    pub(crate) fn accept(&mut self, now: Instant) -> Option<(TcpStream, SocketAddr)> {
         self.retry_at = if self.delayed.is_empty() { None } else { Some(now + RETRY_PAUSE) };
         for socket in &self.sockets {
             match accept(socket) {

@@ -74,7 +74,7 @@ pub(crate) struct Lookups(Vec<(Instant, Lookup)>);
 
 impl Lookups {
     /// Starts a lookup, unless a recent one may still answer.
-    pub fn ask(&mut self, now: Instant, start: impl FnOnce() -> Lookup) {
+    pub(crate) fn ask(&mut self, now: Instant, start: impl FnOnce() -> Lookup) {
         let is_due = self.0.last().is_none_or(|(began, _)| now.since(*began) >= REPEAT_AFTER);
         if is_due && self.0.len() < MAX_PENDING {
             self.0.push((now, start()));
@@ -83,7 +83,7 @@ impl Lookups {
 
     /// Returns the addresses from the latest lookup that has found some, and forgets the earlier
     /// lookups, whose results would be out of date. Otherwise returns the latest error, if any.
-    pub fn take(&mut self) -> Option<io::Result<Vec<SocketAddr>>> {
+    pub(crate) fn take(&mut self) -> Option<io::Result<Vec<SocketAddr>>> {
         let mut failure = None;
         for at in (0..self.0.len()).rev() {
             let Some(result) = self.0[at].1.wait(Duration::ZERO) else { continue };

@@ -91,7 +91,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub fn new(options: &Options) -> Self {
+    pub(crate) fn new(options: &Options) -> Self {
         let founders = options.servers.iter().zip(&options.names).map(|(address, name)| {
             let is_known = !(address.ip().is_unspecified() && is_host_name(name));
             (name.clone(), is_known.then_some(*address))
@@ -111,7 +111,7 @@ impl Peers {
     }
 
     /// Connects to these servers from now on.
-    pub fn set_members(&mut self, members: Vec<(u16, String)>) {
+    pub(crate) fn set_members(&mut self, members: Vec<(u16, String)>) {
         for (number, name) in &members {
             self.add(*number, name);
         }
@@ -151,7 +151,7 @@ impl Peers {
     }
 
     /// Forgets the servers that aren't members, once they have no connection in either direction.
-    pub fn drop_strangers(&mut self, is_greeting: impl Fn(usize) -> bool) {
+    pub(crate) fn drop_strangers(&mut self, is_greeting: impl Fn(usize) -> bool) {
         // Each other member has an entry, so none of these few is a stranger's.
         if self.outgoing.len() < self.members.len() {
             return;
@@ -173,7 +173,7 @@ impl Peers {
     }
 
     /// Returns the number of members to which there is a connection.
-    pub fn connected(&self) -> usize {
+    pub(crate) fn connected(&self) -> usize {
         self.outgoing
             .iter()
             .filter(|(number, peer)| {
@@ -183,7 +183,7 @@ impl Peers {
     }
 
     /// Returns when to call [`connect`](Peers::connect) next.
-    pub fn next_attempt(&self) -> Option<Instant> {
+    pub(crate) fn next_attempt(&self) -> Option<Instant> {
         let waiting = self.outgoing.values().filter_map(|peer| match peer.state {
             State::Waiting(until) | State::Connecting { until, .. } => Some(until),
             State::Open { .. } => None,
@@ -193,7 +193,12 @@ impl Peers {
 
     /// Opens the connections that are due, and gives up those that take too long. `token` returns
     /// the token of each.
-    pub fn connect(&mut self, now: Instant, registry: &Registry, token: impl Fn(usize) -> Token) {
+    pub(crate) fn connect(
+        &mut self,
+        now: Instant,
+        registry: &Registry,
+        token: impl Fn(usize) -> Token,
+    ) {
         for number in self.others() {
             let Some(peer) = self.outgoing.get_mut(&number) else { continue };
             match peer.state {
@@ -221,14 +226,14 @@ impl Peers {
     }
 
     /// Connects at once to a server that has just shown that it runs.
-    pub fn on_alive(&mut self, hello: &Hello) {
+    pub(crate) fn on_alive(&mut self, hello: &Hello) {
         self.add(hello.from, hello.address.as_deref().unwrap_or_default());
         self.connect_soon(hello.from);
     }
 
     /// Connects at once to the server that must confirm a hello. The hello says where that is,
     /// unless this server knows better.
-    pub fn on_claim(&mut self, hello: &Hello, is_address_known: bool) {
+    pub(crate) fn on_claim(&mut self, hello: &Hello, is_address_known: bool) {
         if is_address_known && self.outgoing.contains_key(&hello.from.into()) {
             self.connect_soon(hello.from);
         } else {
@@ -238,7 +243,7 @@ impl Peers {
 
     /// Returns whether a hello comes from the process at its sender's address, as far as the
     /// programs can tell.
-    pub fn has_confirmed(&self, hello: &Hello, now: Instant) -> bool {
+    pub(crate) fn has_confirmed(&self, hello: &Hello, now: Instant) -> bool {
         let peer = self.outgoing.get(&hello.from.into());
         let Some(details) = &hello.details else {
             return peer.is_some_and(|it| it.has_earlier_program(now));
@@ -247,24 +252,24 @@ impl Peers {
     }
 
     /// Returns whether a confirmation has come from a server's address since this time.
-    pub fn has_answered_since(&self, server: u16, since: Instant) -> bool {
+    pub(crate) fn has_answered_since(&self, server: u16, since: Instant) -> bool {
         let confirmation = self.outgoing.get(&server.into()).and_then(|it| it.confirmation);
         confirmation.is_some_and(|it| it.at >= since)
     }
 
     /// Returns the id of the connection to a server, if that is open.
-    pub fn connection_id(&self, server: u16) -> Option<u64> {
+    pub(crate) fn connection_id(&self, server: u16) -> Option<u64> {
         let peer = self.outgoing.get(&server.into())?;
         matches!(peer.state, State::Open { .. }).then_some(peer.id)
     }
 
     /// Returns the server and the id of each connection that has opened since the last call.
-    pub fn take_new_connections(&mut self) -> Vec<(u16, u64)> {
+    pub(crate) fn take_new_connections(&mut self) -> Vec<(u16, u64)> {
         std::mem::take(&mut self.new_connections)
     }
 
     /// Returns where a server is, for the log.
-    pub fn place(&self, server: u16) -> String {
+    pub(crate) fn place(&self, server: u16) -> String {
         self.outgoing.get(&server.into()).map(Outgoing::place).unwrap_or_default()
     }
 
@@ -278,7 +283,7 @@ impl Peers {
     }
 
     /// Handles an event of the connection to a server. Returns whether an open connection broke.
-    pub fn on_outgoing_event(
+    pub(crate) fn on_outgoing_event(
         &mut self,
         number: usize,
         event: &mio::event::Event,
@@ -339,14 +344,14 @@ impl Peers {
     }
 
     /// Tells all connected servers what this server now knows of the cluster.
-    pub fn say_hello_to_all(&mut self, cluster: &Cluster) {
+    pub(crate) fn say_hello_to_all(&mut self, cluster: &Cluster) {
         for number in self.others() {
             self.say_hello(number, cluster);
         }
     }
 
     /// Tells a server what this server knows of the cluster, if there is a connection.
-    pub fn say_hello(&mut self, number: usize, cluster: &Cluster) {
+    pub(crate) fn say_hello(&mut self, number: usize, cluster: &Cluster) {
         let may_see_password = cluster.shows_checksum() && self.leads_to_member(number);
         if let Some(Outgoing { state: State::Open { stream, .. }, id, .. }) =
             self.outgoing.get_mut(&number)
@@ -387,7 +392,7 @@ impl Peers {
     }
 
     /// Queues a message. A [`flush`](Peers::flush) sends it when it has waited.
-    pub fn send<M>(&mut self, to: usize, message: &M, codec: Codec<M>, waits_for: WaitsFor) {
+    pub(crate) fn send<M>(&mut self, to: usize, message: &M, codec: Codec<M>, waits_for: WaitsFor) {
         let Some(peer) = self.outgoing.get_mut(&to) else { return };
         let State::Open { ready, held, .. } = &mut peer.state else {
             peer.has_dropped = true;
@@ -404,13 +409,13 @@ impl Peers {
     }
 
     /// Returns true once for a connection that has opened after messages were dropped.
-    pub fn take_gap(&mut self, number: usize) -> bool {
+    pub(crate) fn take_gap(&mut self, number: usize) -> bool {
         let Some(peer) = self.outgoing.get_mut(&number) else { return false };
         matches!(peer.state, State::Open { .. }) && std::mem::take(&mut peer.has_dropped)
     }
 
     /// Iterates over the connections that carry messages, each with its server and its id.
-    pub fn open_streams(&self) -> impl Iterator<Item = (usize, u64, &SharedStream)> {
+    pub(crate) fn open_streams(&self) -> impl Iterator<Item = (usize, u64, &SharedStream)> {
         self.outgoing.iter().filter_map(|(number, peer)| match &peer.state {
             State::Open { stream, .. } if !peer.proofs.is_awaited => {
                 Some((*number, peer.id, stream))
@@ -420,7 +425,7 @@ impl Peers {
     }
 
     /// Returns whether a message is on its way that delays others for long.
-    pub fn is_sending_huge(&self) -> bool {
+    pub(crate) fn is_sending_huge(&self) -> bool {
         let has_huge = |peer: &Outgoing| match &peer.state {
             State::Open { ready, .. } => ready.is_sending_huge(),
             _ => false,
@@ -429,7 +434,7 @@ impl Peers {
     }
 
     /// Notes that a sync of all writes so far begins.
-    pub fn begin_sync(&mut self) {
+    pub(crate) fn begin_sync(&mut self) {
         for peer in self.outgoing.values_mut() {
             if let State::Open { held, .. } = &mut peer.state {
                 held.open.move_to(&mut held.running);
@@ -438,7 +443,7 @@ impl Peers {
     }
 
     /// Releases the messages that waited for that sync.
-    pub fn end_sync(&mut self) {
+    pub(crate) fn end_sync(&mut self) {
         for peer in self.outgoing.values_mut() {
             if let State::Open { ready, held, .. } = &mut peer.state {
                 held.running.move_to(ready);
@@ -447,7 +452,7 @@ impl Peers {
     }
 
     /// Sends what is queued. Returns the servers whose connection broke.
-    pub fn flush(&mut self, now: Instant) -> Vec<usize> {
+    pub(crate) fn flush(&mut self, now: Instant) -> Vec<usize> {
         let mut lost = Vec::new();
         for number in self.others() {
             let Some(Outgoing { state: State::Open { stream, ready, .. }, proofs, .. }) =

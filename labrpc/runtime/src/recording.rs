@@ -66,7 +66,7 @@ pub(crate) struct DeferredWrite {
 }
 
 impl DeferredWrite {
-    pub fn write(mut self) -> io::Result<()> {
+    pub(crate) fn write(mut self) -> io::Result<()> {
         self.file.write_all(&self.bytes)
     }
 }
@@ -109,7 +109,7 @@ struct Run {
 impl Recording {
     /// Begins to record. If that fails, the server runs without a recording. Only a
     /// [shortage](crate::shortage) is returned.
-    pub fn begin(
+    pub(crate) fn begin(
         folder: &Path,
         limit: u64,
         start: &Start,
@@ -125,12 +125,12 @@ impl Recording {
         })
     }
 
-    pub fn recorder(&mut self) -> Option<&mut Recorder<impl Write>> {
+    pub(crate) fn recorder(&mut self) -> Option<&mut Recorder<impl Write>> {
         self.0.as_mut().map(|run| &mut run.recorder)
     }
 
     /// Writes all steps since the last call.
-    pub fn flush(&mut self) {
+    pub(crate) fn flush(&mut self) {
         if let Some(run) = &mut self.0
             && let Err(error) = run.recorder.flush()
         {
@@ -140,7 +140,7 @@ impl Recording {
 
     /// Does what [`flush`](Self::flush) does, but leaves the write to the caller. It must be done
     /// before the next one.
-    pub fn flush_elsewhere(&mut self) -> Option<DeferredWrite> {
+    pub(crate) fn flush_elsewhere(&mut self) -> Option<DeferredWrite> {
         self.0.as_mut()?.recorder.get_mut().deferred = Some(Vec::new());
         self.flush();
         let LimitedFile { file, deferred, .. } = self.0.as_mut()?.recorder.get_mut();
@@ -148,7 +148,7 @@ impl Recording {
     }
 
     /// Ends the recording without another write to the disk.
-    pub fn abandon(&mut self, error: &io::Error) {
+    pub(crate) fn abandon(&mut self, error: &io::Error) {
         let Some(mut run) = self.0.take() else { return };
         run.recorder.get_mut().left = 0;
         warn!("the recording ends here, and begins again at the next start: {error}");
@@ -159,12 +159,12 @@ impl Recording {
     }
 
     /// Returns the size of the steps since the last flush.
-    pub fn unflushed_bytes(&self) -> u64 {
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
         self.0.as_ref().map_or(0, |run| run.recorder.unflushed_bytes() as u64)
     }
 
     /// Writes all steps since the last call, unless that was a moment ago.
-    pub fn flush_later(&mut self, now: Instant) {
+    pub(crate) fn flush_later(&mut self, now: Instant) {
         if let Some(run) = &mut self.0
             && now >= run.flush_at
         {
@@ -174,7 +174,7 @@ impl Recording {
     }
 
     /// Ends the recording because the disk is full, and deletes all but the latest file.
-    pub fn make_room(&mut self) {
+    pub(crate) fn make_room(&mut self) {
         if let Some(run) = self.0.take() {
             warn!("the recording ends here, and begins again at the next start: the disk is full");
             let _ = delete_old(&run.folder, 0, true);
@@ -182,7 +182,7 @@ impl Recording {
     }
 
     /// Prepares the next file if the present one is long. Returns whether the next one can begin.
-    pub fn is_next_ready(&mut self, disk: &dyn Persister) -> bool {
+    pub(crate) fn is_next_ready(&mut self, disk: &dyn Persister) -> bool {
         let Some(run) = &mut self.0 else { return false };
         if !disk.has_room() {
             return false;
@@ -210,7 +210,7 @@ impl Recording {
     /// Continues in the next file, which must be [ready](Self::is_next_ready). Call this between
     /// two steps. See [`Recorder::begin_next`]. Returns false if the recording goes on in the
     /// present file.
-    pub fn begin_next(
+    pub(crate) fn begin_next(
         &mut self,
         start: &Start,
         now: Instant,

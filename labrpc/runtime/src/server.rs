@@ -18,8 +18,7 @@ use std::time::Duration;
 /// A data directory has at least two files of this size.
 const SEGMENT_BYTES: u64 = 4 << 20;
 
-/// The settings of one node of a cluster. The [crate] begins with an example. Added in
-/// version 0.6.0.
+/// The settings of one node of a cluster. The [crate] begins with an example.
 #[derive(Clone, Debug)]
 #[must_use = "a server does nothing until you call `start`"]
 pub struct Server {
@@ -142,8 +141,7 @@ struct Life {
     end: OnceLock<Result<(), Error>>,
 }
 
-/// A running [`Server`]. Threads can share it. Dropping it stops the node. Added in version
-/// 0.6.0.
+/// A running [`Server`]. Threads can share it. Dropping it stops the node.
 #[must_use = "dropping the handle stops the node; `wait` keeps it running"]
 pub struct Handle<P: Process> {
     calls: Sender<Call<P>>,

@@ -86,13 +86,13 @@ pub(crate) struct Shortages {
 }
 
 impl Shortages {
-    pub fn new(folder: &Path) -> Self {
+    pub(crate) fn new(folder: &Path) -> Self {
         let reserve = Mutex::new(File::open(folder).ok());
         Self { folder: folder.into(), reserve, last_seen: Mutex::default() }
     }
 
     /// Logs a shortage, unless it has begun earlier.
-    pub fn log(&self, error: &io::Error) {
+    pub(crate) fn log(&self, error: &io::Error) {
         let before = lock(&self.last_seen).replace(Instant::now());
         if before.is_none_or(|it| it.elapsed() >= WARNING_PAUSE) {
             warn!(
@@ -104,7 +104,7 @@ impl Shortages {
 
     /// Calls `work`, and after a shortage again with a descriptor that was kept for this. `work`
     /// must have one file open at a time, and none at its end.
-    pub fn with_reserve<T>(&self, mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    pub(crate) fn with_reserve<T>(&self, mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let mut result = work();
         if result.as_ref().is_err_and(is_shortage) {
             lock(&self.reserve).take();
@@ -118,7 +118,7 @@ impl Shortages {
     }
 
     /// Repeats `work` until its result isn't a shortage, or `gives_up` returns true for that error.
-    pub fn wait<T>(
+    pub(crate) fn wait<T>(
         &self,
         gives_up: impl Fn(&io::Error) -> bool,
         mut work: impl FnMut() -> io::Result<T>,

@@ -20,7 +20,7 @@ pub(crate) struct SlowSyncs {
 
 impl SlowSyncs {
     /// Notes how long a sync took, and returns a report if one is due.
-    pub fn on_sync(&mut self, time: Duration, now: Instant) -> Option<String> {
+    pub(crate) fn on_sync(&mut self, time: Duration, now: Instant) -> Option<String> {
         if time >= SLOW {
             self.count += 1;
             self.longest = self.longest.max(time);

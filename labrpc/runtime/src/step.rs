@@ -20,10 +20,10 @@ type WallClock = std::time::SystemTime;
 
 /// The clock of a node: the time since it started.
 #[derive(Clone, Copy, Debug)]
-pub struct Clock(SystemClock);
+pub(crate) struct Clock(SystemClock);
 
 impl Clock {
-    pub fn now(self) -> Instant {
+    pub(crate) fn now(self) -> Instant {
         Instant::ZERO + self.0.elapsed()
     }
 
@@ -35,7 +35,7 @@ impl Clock {
 }
 
 /// Everything that a step of the process needs or produces.
-pub struct StepState<M> {
+pub(crate) struct StepState<M> {
     pub me: NodeId,
     /// Describes this node in the latest file of the recording. Its random numbers must come from
     /// this seed.
@@ -60,7 +60,7 @@ pub struct StepState<M> {
 
 impl<M: Wire> StepState<M> {
     /// Starts the clock of the process.
-    pub fn new(me: u16, rng: Rng, journal: Journal) -> Self {
+    pub(crate) fn new(me: u16, rng: Rng, journal: Journal) -> Self {
         Self {
             me: NodeId::new(me),
             start: Start::default(),
@@ -79,7 +79,7 @@ impl<M: Wire> StepState<M> {
     }
 
     /// Runs the first step, and hands its messages to the connections.
-    pub fn boot<P: Process<Message = M>>(
+    pub(crate) fn boot<P: Process<Message = M>>(
         &mut self,
         peers: &mut Peers,
         boot: impl FnOnce(&mut Context<'_, M>) -> P,
@@ -91,7 +91,7 @@ impl<M: Wire> StepState<M> {
 
     /// Runs a step, and hands its messages to the connections. `input` is what the step handles. It
     /// is `None` for a step of the frontend, which reports its calls afterwards.
-    pub fn step<P: Process<Message = M>>(
+    pub(crate) fn step<P: Process<Message = M>>(
         &mut self,
         peers: &mut Peers,
         process: &mut P,
@@ -147,12 +147,12 @@ impl<M: Wire> StepState<M> {
     }
 
     /// Returns whether the process takes [steps during syncs](Process::steps_during_sync).
-    pub fn steps_during_sync(&self) -> bool {
+    pub(crate) fn steps_during_sync(&self) -> bool {
         self.journal.durable_end().is_some()
     }
 
     /// Lets the process take steps during syncs from now on. All writes must be durable.
-    pub fn allow_steps_during_sync(&mut self) {
+    pub(crate) fn allow_steps_during_sync(&mut self) {
         self.journal.track_syncs();
         if let Some(recorder) = self.recording.recorder() {
             recorder.add_durable_end(&self.journal);
@@ -161,7 +161,7 @@ impl<M: Wire> StepState<M> {
     }
 
     /// Begins to record all steps, if the user wants that. `cluster` is the id of the cluster.
-    pub fn begin_recording(&mut self, options: &Options, cluster: u64, stopper: &Stopper) {
+    pub(crate) fn begin_recording(&mut self, options: &Options, cluster: u64, stopper: &Stopper) {
         let Some(RecordingOptions { limit, program, setup }) = &options.recording else { return };
         let (seed, clock) = (self.rng.next_u64(), self.clock.origin());
         self.rng = Rng::new(seed);
@@ -174,7 +174,11 @@ impl<M: Wire> StepState<M> {
 
     /// Goes on with the recording in another file if the present one is long, so that old files can
     /// be deleted. No sync may be running.
-    pub fn continue_recording<P: Process>(&mut self, frontend: &impl Frontend<P>, process: &P) {
+    pub(crate) fn continue_recording<P: Process>(
+        &mut self,
+        frontend: &impl Frontend<P>,
+        process: &P,
+    ) {
         if !self.recording.is_next_ready(&self.journal) || !self.loopback.is_empty() {
             return;
         }
@@ -191,7 +195,7 @@ impl<M: Wire> StepState<M> {
 
     /// Runs a step of the frontend, and records how it has changed the process. It does so after a
     /// panic too, so that a replay repeats the panic.
-    pub fn advance_frontend<P: Process<Message = M>>(
+    pub(crate) fn advance_frontend<P: Process<Message = M>>(
         &mut self,
         peers: &mut Peers,
         process: &mut P,
@@ -207,7 +211,7 @@ impl<M: Wire> StepState<M> {
     }
 
     /// Records how the frontend has changed the process in the last step.
-    pub fn record_calls<P: Process>(&mut self, frontend: &mut impl Frontend<P>) {
+    pub(crate) fn record_calls<P: Process>(&mut self, frontend: &mut impl Frontend<P>) {
         // Take the calls even if the recording has ended: the frontend doesn't know that.
         self.calls.clear();
         frontend.take_calls(&mut self.calls);

@@ -92,7 +92,7 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    pub fn new(socket: TcpStream, tls: Option<Connection>) -> Self {
+    pub(crate) fn new(socket: TcpStream, tls: Option<Connection>) -> Self {
         Self {
             socket,
             tls: tls.map(Box::new),
@@ -106,7 +106,7 @@ impl Stream {
     }
 
     /// Creates a connection whose events the system reports with `token`.
-    pub fn register(
+    pub(crate) fn register(
         mut socket: TcpStream,
         tls: Option<Connection>,
         registry: &Registry,
@@ -116,12 +116,12 @@ impl Stream {
         Ok(Self::new(socket, tls))
     }
 
-    pub fn socket(&mut self) -> &mut TcpStream {
+    pub(crate) fn socket(&mut self) -> &mut TcpStream {
         &mut self.socket
     }
 
     /// Notes what the operating system has reported.
-    pub fn on_event(&mut self, event: &mio::event::Event) {
+    pub(crate) fn on_event(&mut self, event: &mio::event::Event) {
         self.readable |= event.is_readable() || event.is_read_closed() || event.is_error();
         self.writable |= event.is_writable() || event.is_error();
         self.half_closed |= event.is_read_closed() || event.is_error();
@@ -129,17 +129,17 @@ impl Stream {
 
     /// Asks the system whether input waits in the socket.
     #[cold]
-    pub fn has_bytes(&self) -> bool {
+    pub(crate) fn has_bytes(&self) -> bool {
         self.socket.peek(&mut [0]).is_ok_and(|length| length > 0)
     }
 
-    pub fn is_handshaking(&self) -> bool {
+    pub(crate) fn is_handshaking(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.is_handshaking())
     }
 
     /// Goes on with opening the connection. Returns whether it is open: the other side has answered
     /// and, with TLS, has shown the right certificate.
-    pub fn connect(&mut self) -> io::Result<bool> {
+    pub(crate) fn connect(&mut self) -> io::Result<bool> {
         if let Some(error) = self.socket.take_error()? {
             return Err(error);
         }
@@ -165,13 +165,13 @@ impl Stream {
     }
 
     /// Checks that the other side is a server. Without TLS, nothing can be checked.
-    pub fn check_server(&self) -> Result<(), String> {
+    pub(crate) fn check_server(&self) -> Result<(), String> {
         self.tls.as_deref().map_or(Ok(()), check_server)
     }
 
     /// Returns the start of the input, if any has arrived, without waiting for an event. The next
     /// read returns what the caller leaves of it, and only then that the connection has ended.
-    pub fn look_ahead(&mut self) -> Option<&mut Vec<u8>> {
+    pub(crate) fn look_ahead(&mut self) -> Option<&mut Vec<u8>> {
         let ahead = self.ahead.take().unwrap_or(Ok(Vec::new())).and_then(|mut input| {
             let mut buffer = [0; MAX_AHEAD];
             self.readable = true;
@@ -200,7 +200,7 @@ impl Stream {
     }
 
     /// Reads what has arrived. Returns `None` if nothing has, and 0 at the end of the input.
-    pub fn read(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         if self.ahead.is_some() {
             return self.read_ahead(buffer);
         }
@@ -283,41 +283,41 @@ impl Stream {
     }
 
     /// Adds bytes to the output. [`flush`](Stream::flush) sends them.
-    pub fn queue(&mut self, bytes: &[u8]) {
+    pub(crate) fn queue(&mut self, bytes: &[u8]) {
         self.output.add(bytes);
     }
 
     /// Returns the buffer, so that output can be written in place. All earlier output must be
     /// [flushed](Stream::is_flushed).
-    pub fn output(&mut self) -> &mut Vec<u8> {
+    pub(crate) fn output(&mut self) -> &mut Vec<u8> {
         &mut self.output.first
     }
 
     /// Drops the output after a write has failed. The input that has arrived can still be read.
-    pub fn on_broken(&mut self) {
+    pub(crate) fn on_broken(&mut self) {
         self.output = Queue::default();
         self.readable = true;
         self.half_closed = true;
     }
 
     /// Returns the number of bytes that wait in the output.
-    pub fn unsent(&self) -> usize {
+    pub(crate) fn unsent(&self) -> usize {
         self.output.len()
     }
 
     /// Returns whether the socket has taken all output.
-    pub fn is_flushed(&self) -> bool {
+    pub(crate) fn is_flushed(&self) -> bool {
         self.unsent() == 0 && !self.tls.as_ref().is_some_and(|tls| tls.wants_write())
     }
 
     /// Sends as much of the output as the socket takes.
-    pub fn flush(&mut self) -> io::Result<()> {
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
         self.flush_some(usize::MAX).map(|_| ())
     }
 
     /// Sends as much of the output as the socket takes, but not more than `limit` bytes. Returns
     /// whether it has stopped at the limit.
-    pub fn flush_some(&mut self, mut limit: usize) -> io::Result<bool> {
+    pub(crate) fn flush_some(&mut self, mut limit: usize) -> io::Result<bool> {
         loop {
             let rest = self.output.next(limit);
             let result = match &mut self.tls {

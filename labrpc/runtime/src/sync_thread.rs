@@ -11,13 +11,13 @@ use std::thread::{Builder, JoinHandle};
 
 /// A batch, and the steps that have made it. These come first, so that the recording has every step
 /// whose writes are durable.
-pub struct Job {
+pub(crate) struct Job {
     pub steps: Option<DeferredWrite>,
     pub batch: RunningBatch,
 }
 
 /// What the thread has done with its job.
-pub enum Report {
+pub(crate) enum Report {
     /// The disk has finished a part of it.
     Progress,
     Done {
@@ -30,7 +30,7 @@ pub enum Report {
 }
 
 /// Does one job at a time. When this is dropped, it waits for the job.
-pub struct SyncThread {
+pub(crate) struct SyncThread {
     /// `None` ends the thread.
     jobs: Sender<Option<Job>>,
     reports: Receiver<Report>,
@@ -39,7 +39,7 @@ pub struct SyncThread {
 
 impl SyncThread {
     /// Starts the thread, which wakes the node for each report.
-    pub fn start(node: Stopper, clock: Clock) -> io::Result<Self> {
+    pub(crate) fn start(node: Stopper, clock: Clock) -> io::Result<Self> {
         let (jobs, inbox) = channel();
         let (outbox, reports) = channel();
         let report = move |report| {
@@ -57,19 +57,19 @@ impl SyncThread {
         Ok(Self { jobs, reports, thread: Some(thread) })
     }
 
-    pub fn begin(&self, job: Job) {
+    pub(crate) fn begin(&self, job: Job) {
         self.jobs.send(Some(job)).expect("the thread doesn't panic");
     }
 
     /// Returns the next report, if there is one.
-    pub fn poll(&self) -> Option<Report> {
+    pub(crate) fn poll(&self) -> Option<Report> {
         match self.reports.try_recv() {
             Err(TryRecvError::Empty) => None,
             result => Some(result.expect("the thread doesn't panic")),
         }
     }
 
-    pub fn wait(&self) -> Report {
+    pub(crate) fn wait(&self) -> Report {
         self.reports.recv().expect("the thread doesn't panic")
     }
 }

@@ -1,5 +1,7 @@
 //! Processes on real sockets and disks, through `Server`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 #[path = "../../examples/paxos/protocol.rs"]
 mod protocol;
 

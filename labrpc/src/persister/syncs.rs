@@ -31,12 +31,12 @@ pub(super) struct Syncs {
 
 impl Syncs {
     /// Notes that the records from this index on are replaced.
-    pub fn on_log_write(&mut self, from: u64) {
+    pub(crate) fn on_log_write(&mut self, from: u64) {
         self.durable.log_end = self.durable.log_end.min(from);
         self.running.log_end = self.running.log_end.min(from);
     }
 
-    pub fn on_state_write(&mut self) {
+    pub(crate) fn on_state_write(&mut self) {
         self.durable.has_state = false;
         self.running.has_state = false;
     }

@@ -11,7 +11,7 @@ use std::ops::Range;
 
 /// An answer of the disk to the process. The replay gives the same answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub(crate) enum Answer {
     /// There is no such part, or it is damaged.
     NoPart,
     /// The replay has the part on its own disk.
@@ -27,7 +27,7 @@ pub enum Answer {
 
 /// The answers of a disk, and a hash of what was written to it.
 #[derive(Default)]
-pub struct Answers {
+pub(crate) struct Answers {
     /// The answers that the disk gave in the present step. In a replay, those that it has yet to
     /// give.
     given: RefCell<VecDeque<Answer>>,
@@ -42,21 +42,21 @@ pub struct Answers {
 
 impl Answers {
     /// Returns an empty list for a replay, which adds the recorded answers.
-    pub fn for_replay() -> Self {
+    pub(crate) fn for_replay() -> Self {
         Self { is_replay: true, ..Self::default() }
     }
 
     /// Returns the answers for the next recording, which already has these parts.
-    pub fn for_next(&self, parts: BTreeSet<(u64, u32)>) -> Self {
+    pub(crate) fn for_next(&self, parts: BTreeSet<(u64, u32)>) -> Self {
         Self { saved: parts, used: self.used.clone(), ..Self::default() }
     }
 
     /// Removes and returns the answers that are left.
-    pub fn take(&mut self) -> VecDeque<Answer> {
+    pub(crate) fn take(&mut self) -> VecDeque<Answer> {
         mem::take(self.given.get_mut())
     }
 
-    pub fn push(&mut self, answer: Answer) {
+    pub(crate) fn push(&mut self, answer: Answer) {
         self.given.get_mut().push_back(answer);
     }
 

@@ -65,7 +65,7 @@ impl<P: Process> Simulation<'_, P> {
 }
 
 impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
-    pub fn new(test: &'t Simulation<'a, P>) -> Self {
+    pub(crate) fn new(test: &'t Simulation<'a, P>) -> Self {
         let reached = test.sometimes.iter().map(|it| (it.name.clone(), 0)).collect();
         let report = Report::new(&test.scope, test.filter.is_some(), reached);
         let cores = || thread::available_parallelism().map_or(1, usize::from);
@@ -97,7 +97,7 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
     }
 
     /// Makes the runs `0..count`, and adds them to the report up to the first one that fails.
-    pub fn run_batch(
+    pub(crate) fn run_batch(
         &mut self,
         count: usize,
         run: &(dyn Fn(usize) -> Outcome + Sync),

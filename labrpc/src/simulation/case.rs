@@ -28,7 +28,7 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    pub fn new(point: Point, action: Action, lasts: Duration) -> Self {
+    pub(crate) fn new(point: Point, action: Action, lasts: Duration) -> Self {
         Self { point, action, lasts, takes_over: false }
     }
 }
@@ -55,15 +55,15 @@ pub(super) enum Point {
 pub(super) struct Nodes(pub u64);
 
 impl Nodes {
-    pub fn one(index: usize) -> Self {
+    pub(crate) fn one(index: usize) -> Self {
         Self(1 << (index % 64))
     }
 
-    pub fn all(count: usize) -> Self {
+    pub(crate) fn all(count: usize) -> Self {
         Self(u64::MAX >> (64 - count.min(64)))
     }
 
-    pub fn has(self, node: NodeId) -> bool {
+    pub(crate) fn has(self, node: NodeId) -> bool {
         self.0 & Self::one(node.index()).0 != 0
     }
 }
@@ -87,7 +87,7 @@ pub(super) struct Window {
 
 impl Window {
     /// Returns the delay of the first message, in a window of this length.
-    pub fn first_delay(self, lasts: Duration) -> Duration {
+    pub(crate) fn first_delay(self, lasts: Duration) -> Duration {
         if self.fate.is_at_once() { self.delay.max(lasts) } else { self.delay }
     }
 }
@@ -100,11 +100,11 @@ pub(super) enum Side {
 }
 
 impl Side {
-    pub fn node(self, from: NodeId, to: NodeId) -> NodeId {
+    pub(crate) fn node(self, from: NodeId, to: NodeId) -> NodeId {
         if self == Self::From { from } else { to }
     }
 
-    pub fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         if self == Self::From { "from" } else { "to" }
     }
 }
@@ -131,7 +131,7 @@ impl Fate {
     ];
 
     /// Returns the same fate for a single message.
-    pub fn action(self) -> Action {
+    pub(crate) fn action(self) -> Action {
         match self {
             Self::Lose => Action::Lose,
             Self::Delay | Self::DelayAtOnce => Action::Delay,
@@ -139,7 +139,7 @@ impl Fate {
         }
     }
 
-    pub fn is_at_once(self) -> bool {
+    pub(crate) fn is_at_once(self) -> bool {
         matches!(self, Self::DelayAtOnce | Self::RepeatAtOnce)
     }
 }
@@ -172,7 +172,7 @@ pub(super) enum Action {
 }
 
 impl Action {
-    pub fn kind(self) -> Deviation {
+    pub(crate) fn kind(self) -> Deviation {
         match self {
             Self::Lose => Deviation::Lose,
             Self::Delay => Deviation::Delay,
@@ -191,19 +191,19 @@ impl Action {
         }
     }
 
-    pub fn has_duration(self) -> bool {
+    pub(crate) fn has_duration(self) -> bool {
         !matches!(self, Self::Lose | Self::Disconnect(_) | Self::Drift(_))
     }
 }
 
 impl Case {
-    pub fn without_faults(seed: u64) -> Self {
+    pub(crate) fn without_faults(seed: u64) -> Self {
         Self { seed, is_real: true, choices: Vec::new() }
     }
 
     /// Lists the choices that haven't happened at their points in a replay.
     #[inline]
-    pub fn missed_in(&self, replay: &Self) -> Vec<String> {
+    pub(crate) fn missed_in(&self, replay: &Self) -> Vec<String> {
         let missed = self.choices.iter().filter(|it| !replay.choices.contains(it));
         missed.map(ToString::to_string).collect()
     }

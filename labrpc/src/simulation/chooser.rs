@@ -28,7 +28,7 @@ enum Source<'a> {
 impl<'a> Chooser<'a> {
     /// Makes those choices of a case that are possible.
     #[inline]
-    pub fn scripted(scope: &'a Scope, case: &Case) -> Self {
+    pub(crate) fn scripted(scope: &'a Scope, case: &Case) -> Self {
         let mut script = case.choices.clone();
         script.sort_by_key(|it| it.point);
         let mut chooser = Self::new(scope, case.seed, Source::Script(script));
@@ -38,18 +38,18 @@ impl<'a> Chooser<'a> {
 
     /// Also lists the [branches](Self::branches).
     #[inline]
-    pub fn branching(scope: &'a Scope, case: &Case) -> Self {
+    pub(crate) fn branching(scope: &'a Scope, case: &Case) -> Self {
         Self { branches: Some(Vec::new()), ..Self::scripted(scope, case) }
     }
 
     #[inline]
-    pub fn random(scope: &'a Scope, seed: u64, dice: Dice<'a>) -> Self {
+    pub(crate) fn random(scope: &'a Scope, seed: u64, dice: Dice<'a>) -> Self {
         Self::new(scope, seed, Source::Random(Box::new(dice)))
     }
 
     /// Makes no choices, and fills a census.
     #[inline]
-    pub fn counting(scope: &'a Scope, census: &'a mut Census) -> Self {
+    pub(crate) fn counting(scope: &'a Scope, census: &'a mut Census) -> Self {
         Self::new(scope, 0, Source::Counting(census))
     }
 
@@ -61,7 +61,7 @@ impl<'a> Chooser<'a> {
     }
 
     #[inline]
-    pub fn choose(&mut self, mut offer: Offer) -> Option<Choice> {
+    pub(crate) fn choose(&mut self, mut offer: Offer) -> Option<Choice> {
         offer.kinds = offer.kinds.and(self.allowed);
         if offer.kinds.is_empty() {
             return None;
@@ -94,7 +94,7 @@ impl<'a> Chooser<'a> {
 
     /// Notes a message that can arrive, even if it can't deviate.
     #[inline]
-    pub fn on_message(&mut self, from: NodeId, to: NodeId) {
+    pub(crate) fn on_message(&mut self, from: NodeId, to: NodeId) {
         match &mut self.source {
             Source::Script(_) => {}
             Source::Random(dice) => dice.on_message(from, to),
@@ -104,7 +104,7 @@ impl<'a> Chooser<'a> {
 
     /// Decides before a step whether a crash interrupts it, or the next step that writes.
     #[inline]
-    pub fn choose_tear(&mut self, point: Point) -> Option<Tear> {
+    pub(crate) fn choose_tear(&mut self, point: Point) -> Option<Tear> {
         if !self.allowed.has(Deviation::Crash) {
             return None;
         }
@@ -121,7 +121,7 @@ impl<'a> Chooser<'a> {
 
     /// Notes that a crash could have interrupted a step with this many writes.
     #[inline]
-    pub fn on_writes(&mut self, point: Point, writes: u32) {
+    pub(crate) fn on_writes(&mut self, point: Point, writes: u32) {
         if writes > 0 && self.branches.is_some() && self.allowed.has(Deviation::Crash) {
             for surviving in 0..=writes {
                 self.add_branches(point, Action::TornWrite(surviving));
@@ -132,7 +132,7 @@ impl<'a> Chooser<'a> {
     /// Notes that a choice has taken effect. The search extends a case only at later points, so it
     /// makes each run once.
     #[inline]
-    pub fn on_applied(&mut self, choice: Choice) {
+    pub(crate) fn on_applied(&mut self, choice: Choice) {
         self.case.choices.push(choice);
         if let Some(branches) = &mut self.branches {
             branches.clear();

@@ -39,7 +39,7 @@ pub(super) struct Offer {
 
 impl Offer {
     #[inline]
-    pub fn node(&self) -> NodeId {
+    pub(crate) fn node(&self) -> NodeId {
         match self.point {
             Point::Message { to: node, .. } | Point::Step { node, .. } | Point::Clock(node) => node,
         }
@@ -59,17 +59,17 @@ pub(super) struct Class(usize);
 
 impl Class {
     /// The moment from which nodes can fail.
-    pub const BEGIN: Self = Self(MESSAGE_CLASSES);
+    pub(crate) const BEGIN: Self = Self(MESSAGE_CLASSES);
 
     /// The first byte of an enum is its variant.
     #[inline]
-    pub fn of_message(bytes: &[u8]) -> Self {
+    pub(crate) fn of_message(bytes: &[u8]) -> Self {
         Self(bytes.first().map_or(0, |it| usize::from(*it)) % MESSAGE_CLASSES)
     }
 
     /// Tells steps apart by the kinds of their notes and writes. Other steps have no class.
     #[inline]
-    pub fn of_step(notes: u64, writes: Writes, is_boot: bool) -> Option<Self> {
+    pub(crate) fn of_step(notes: u64, writes: Writes, is_boot: bool) -> Option<Self> {
         if notes == 0 && writes.count == 0 && !is_boot {
             return None;
         }
@@ -106,7 +106,7 @@ impl Default for Census {
 
 impl Census {
     #[inline]
-    pub fn add(&mut self, offer: &Offer) {
+    pub(crate) fn add(&mut self, offer: &Offer) {
         self.points += 1;
         self.nodes = offer.nodes;
         self.has_slow_syncs |= offer.kinds.has(Deviation::SlowSync);
@@ -172,7 +172,7 @@ pub(super) struct Dice<'a> {
 impl<'a> Dice<'a> {
     /// Dice with the same seed have the same rules. Each `throw` applies them at other points.
     #[inline]
-    pub fn new(scope: &'a Scope, seed: u64, throw: u64, census: &'a Census) -> Self {
+    pub(crate) fn new(scope: &'a Scope, seed: u64, throw: u64, census: &'a Census) -> Self {
         let mut rng = Rng::stream(seed, [u64::MAX, 0, 0]);
         let favourites = draw_favourites(scope, census, &mut rng);
         let mut dice = Self {
@@ -232,7 +232,7 @@ impl<'a> Dice<'a> {
     }
 
     #[inline]
-    pub fn on_message(&mut self, from: NodeId, to: NodeId) {
+    pub(crate) fn on_message(&mut self, from: NodeId, to: NodeId) {
         if let Some(chain) = &mut self.chain {
             chain.on_message(from, to, &mut self.rng);
         }
@@ -259,7 +259,7 @@ impl<'a> Dice<'a> {
     }
 
     #[inline]
-    pub fn choose(&mut self, offer: &Offer) -> Option<Choice> {
+    pub(crate) fn choose(&mut self, offer: &Offer) -> Option<Choice> {
         if offer.at >= self.period_end {
             let during = &self.scope.during;
             self.period_end = offer.at + during.end.saturating_sub(during.start) / PERIODS;
@@ -339,7 +339,7 @@ impl<'a> Dice<'a> {
     }
 
     #[inline]
-    pub fn choose_tear(&mut self, point: Point) -> Option<Tear> {
+    pub(crate) fn choose_tear(&mut self, point: Point) -> Option<Tear> {
         let rule = self.tears?;
         if self.budget == 0 || !rule.hits(&mut self.rng) {
             return None;
@@ -353,7 +353,7 @@ impl<'a> Dice<'a> {
     }
 
     #[inline]
-    pub fn on_applied(&mut self) {
+    pub(crate) fn on_applied(&mut self) {
         self.budget = self.budget.saturating_sub(1);
     }
 

@@ -31,7 +31,7 @@ pub(super) struct Property<'a, P: Process> {
 }
 
 impl<'a, P: Process> Property<'a, P> {
-    pub fn new<V: Verdict>(
+    pub(crate) fn new<V: Verdict>(
         name: &str,
         holds: impl FnMut(&World<P>) -> V + Clone + Sync + 'a,
     ) -> Self {
@@ -42,7 +42,7 @@ impl<'a, P: Process> Property<'a, P> {
         Self { name: name.into(), new_monitor: Box::new(new_monitor) }
     }
 
-    pub fn monitor(&self) -> Monitor<'a, P> {
+    pub(crate) fn monitor(&self) -> Monitor<'a, P> {
         (self.new_monitor)()
     }
 }

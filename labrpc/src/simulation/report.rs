@@ -238,7 +238,7 @@ pub struct Failure {
     /// The number of lines in its whole story.
     pub story_lines: usize,
     /// The [number](crate::Record::number) of the event after which the run has failed, or 0. For
-    /// a `finally`, that can be long before its end. Added in version 0.7.0.
+    /// a `finally`, that can be long before its end.
     pub event: u64,
     /// How many runs were made until one failed.
     pub runs: u64,

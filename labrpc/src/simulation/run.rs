@@ -55,7 +55,8 @@ pub(super) struct Violation {
 }
 
 impl Violation {
-    pub const NOT_DETERMINISTIC: Self = Self { broken: Broken::Determinism, reason: String::new() };
+    pub(crate) const NOT_DETERMINISTIC: Self =
+        Self { broken: Broken::Determinism, reason: String::new() };
 }
 
 pub(super) struct Outcome {
@@ -76,7 +77,7 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    pub fn breaks(&self, broken: &Broken) -> bool {
+    pub(crate) fn breaks(&self, broken: &Broken) -> bool {
         self.violation.as_ref().is_some_and(|it| it.broken == *broken)
     }
 }

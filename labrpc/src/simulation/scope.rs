@@ -63,35 +63,35 @@ pub(super) struct Kinds(u16);
 impl Kinds {
     /// The kinds that a test had by default until version 0.8.0.
     const BASIC: Self = Self((1 << Deviation::Cut as u16) - 1);
-    pub const OF_MESSAGES: Self = Self((1 << Deviation::Pause as u16) - 1);
+    pub(crate) const OF_MESSAGES: Self = Self((1 << Deviation::Pause as u16) - 1);
 
     #[inline]
-    pub fn of(kinds: &[Deviation]) -> Self {
+    pub(crate) fn of(kinds: &[Deviation]) -> Self {
         Self(kinds.iter().fold(0, |bits, kind| bits | 1 << *kind as u16))
     }
 
     #[inline]
-    pub fn set(&mut self, kind: Deviation, is_in: bool) {
+    pub(crate) fn set(&mut self, kind: Deviation, is_in: bool) {
         self.0 = self.0 & !(1 << kind as u16) | u16::from(is_in) << kind as u16;
     }
 
     #[inline]
-    pub fn has(self, kind: Deviation) -> bool {
+    pub(crate) fn has(self, kind: Deviation) -> bool {
         self.0 >> kind as u16 & 1 == 1
     }
 
     #[inline]
-    pub fn is_empty(self) -> bool {
+    pub(crate) fn is_empty(self) -> bool {
         self.0 == 0
     }
 
     #[inline]
-    pub fn and(self, other: Self) -> Self {
+    pub(crate) fn and(self, other: Self) -> Self {
         Self(self.0 & other.0)
     }
 
     #[inline]
-    pub fn iter(self) -> impl Iterator<Item = Deviation> {
+    pub(crate) fn iter(self) -> impl Iterator<Item = Deviation> {
         Deviation::ALL.iter().copied().filter(move |it| self.has(*it))
     }
 }
@@ -141,7 +141,7 @@ impl fmt::Debug for Scope {
 }
 
 impl Scope {
-    pub fn kinds(&self) -> Kinds {
+    pub(crate) fn kinds(&self) -> Kinds {
         let mut kinds = self.wanted;
         if self.max_drift_ppm == 0 {
             kinds.set(Deviation::Drift, false);
@@ -151,7 +151,7 @@ impl Scope {
 
     /// Returns what `Debug` wrote until version 0.8.0, in a test with only basic faults.
     #[inline]
-    pub fn basic_text(&self) -> String {
+    pub(crate) fn basic_text(&self) -> String {
         let Self { during, durations, nodes, max_faulty, .. } = self;
         let kinds: Vec<_> = self.wanted.and(Kinds::BASIC).iter().collect();
         format!(
@@ -160,17 +160,17 @@ impl Scope {
         )
     }
 
-    pub fn longest(&self) -> Duration {
+    pub(crate) fn longest(&self) -> Duration {
         self.durations[self.durations.len() - 1]
     }
 
-    pub fn includes(&self, node: NodeId) -> bool {
+    pub(crate) fn includes(&self, node: NodeId) -> bool {
         self.nodes.as_ref().is_none_or(|nodes| nodes.contains(&node))
     }
 
     /// Says when and where deviations begin.
     #[inline]
-    pub fn describe(&self, has_filter: bool) -> String {
+    pub(crate) fn describe(&self, has_filter: bool) -> String {
         let Range { start, end } = self.during;
         let mut text = if start.is_zero() {
             format!("in the first {end:?}")

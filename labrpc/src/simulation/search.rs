@@ -45,7 +45,7 @@ impl Sweep {
 }
 
 impl<P: Process> Campaign<'_, '_, P> {
-    pub fn search(
+    pub(crate) fn search(
         &mut self,
         seeds: Range<u64>,
         max_deviations: usize,

@@ -33,7 +33,11 @@ pub(super) struct Story {
 }
 
 impl Story {
-    pub fn of<P: Process>(world: &World<P>, effects: &Effects, has_real_clocks: bool) -> Self {
+    pub(crate) fn of<P: Process>(
+        world: &World<P>,
+        effects: &Effects,
+        has_real_clocks: bool,
+    ) -> Self {
         let mut preface = Vec::new();
         let setup = world.trace().records().take_while(|it| effects.is_in_setup(it.number));
         let settings: Vec<_> = setup.filter_map(wording::setting).collect();
@@ -49,12 +53,12 @@ impl Story {
     }
 
     #[inline]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.lines.len()
     }
 
     #[inline]
-    pub fn whole(&self) -> String {
+    pub(crate) fn whole(&self) -> String {
         let mut text = String::new();
         for place in 0..self.lines.len() {
             self.push_line(&mut text, place, usize::MAX);
@@ -64,7 +68,7 @@ impl Story {
 
     /// Returns the lines that matter most for a failure with this reason.
     #[inline]
-    pub fn summary(&self, ending: Ending, reason: &str, max_lines: usize) -> String {
+    pub(crate) fn summary(&self, ending: Ending, reason: &str, max_lines: usize) -> String {
         let mut text = String::new();
         for line in &self.preface {
             push_part(&mut text, line, 5 * MAX_WIDTH);

@@ -43,7 +43,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Watchdog {
     /// Watches the runs that `work` makes.
-    pub fn guard<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub(crate) fn guard<T>(&self, work: impl FnOnce() -> T) -> T {
         let program = command::this_program();
         thread::scope(|scope| {
             let (_is_working, end) = mpsc::channel::<()>();
@@ -72,7 +72,7 @@ impl Watchdog {
     }
 
     #[inline]
-    pub fn watch(&self, case: &Case) -> Watch<'_> {
+    pub(crate) fn watch(&self, case: &Case) -> Watch<'_> {
         let progress = Arc::new(Progress { case: case.clone().into(), seconds: 0.into() });
         lock(&self.runs).push(Arc::clone(&progress));
         Watch { watchdog: self, progress }
@@ -81,12 +81,12 @@ impl Watchdog {
 
 impl Watch<'_> {
     #[inline]
-    pub fn on_step(&self) {
+    pub(crate) fn on_step(&self) {
         self.progress.seconds.store(0, Relaxed);
     }
 
     #[inline]
-    pub fn on_applied(&self, choice: Choice) {
+    pub(crate) fn on_applied(&self, choice: Choice) {
         lock(&self.progress.case).choices.push(choice);
     }
 }

@@ -51,7 +51,7 @@ impl<P: Process> World<P> {
     }
 
     /// Returns the contents of a held message, or `None` for [injected](World::inject) bytes that
-    /// aren't a message. Added in version 0.6.0.
+    /// aren't a message.
     ///
     /// ```
     /// # use labrpc::{Network, World};

@@ -33,7 +33,7 @@ impl<P: Process> World<P> {
         self.nodes[id.index()].process.as_ref()
     }
 
-    /// Iterates over the processes of the nodes that are up. Added in version 0.6.0.
+    /// Iterates over the processes of the nodes that are up.
     pub fn processes(&self) -> impl Iterator<Item = &P> {
         self.nodes.iter().filter_map(|node| node.process.as_ref())
     }

@@ -23,7 +23,7 @@ pub(super) struct Simulated {
 }
 
 impl Simulated {
-    pub fn on_garbled(&mut self, flight: &InFlight, error: &labgob::Error) {
+    pub(crate) fn on_garbled(&mut self, flight: &InFlight, error: &labgob::Error) {
         let InFlight { from, to, bytes, .. } = flight;
         if self.garbled.is_none() && !self.injected.contains(bytes) {
             let original = self.originals.iter().find(|it| it.0 == *bytes);

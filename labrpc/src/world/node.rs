@@ -61,7 +61,7 @@ pub(super) struct Sync<M> {
 impl<M> Sync<M> {
     /// Draws how many writes of the step survive if the node crashes during the sync. At most 63
     /// survive, and often none.
-    pub fn surviving_writes(&self, seed: u64, id: NodeId) -> u32 {
+    pub(crate) fn surviving_writes(&self, seed: u64, id: NodeId) -> u32 {
         // `Node::rng` uses the streams below 2^32.
         let mut rng = Rng::stream(seed, [0, id.index() as u64, 1 << 32 | u64::from(self.number)]);
         let limit = 1 << rng.below(7);
@@ -110,7 +110,7 @@ pub(super) struct Node<P: Process> {
 }
 
 impl<P: Process> Node<P> {
-    pub fn new(boot: Boot<P>, seed: u64, id: NodeId) -> Self {
+    pub(crate) fn new(boot: Boot<P>, seed: u64, id: NodeId) -> Self {
         Self {
             boot,
             process: None,
@@ -139,19 +139,19 @@ impl<P: Process> Node<P> {
     }
 
     /// Returns the random number generator of a node that has restarted `life` times.
-    pub fn rng(seed: u64, id: NodeId, life: u32) -> Rng {
+    pub(crate) fn rng(seed: u64, id: NodeId, life: u32) -> Rng {
         Rng::stream(seed, [0, id.index() as u64, u64::from(life)])
     }
 
     /// Returns the simulated time of the next wake-up, or `None` if the node never wakes up.
-    pub fn wake_up_time(&self, now: SimTime) -> Option<SimTime> {
+    pub(crate) fn wake_up_time(&self, now: SimTime) -> Option<SimTime> {
         let wanted = self.process.as_ref()?.next_wakeup()?;
         let at = self.clock.time_when(wanted, now);
         (wanted.as_nanos() < u64::MAX && at.as_nanos() < u64::MAX).then_some(at)
     }
 
     /// Returns whether a message that arrives now has to wait.
-    pub fn must_queue(&self) -> bool {
+    pub(crate) fn must_queue(&self) -> bool {
         self.paused
             || self.wake_up_waits
             || self.busy.is_some()
@@ -160,7 +160,7 @@ impl<P: Process> Node<P> {
     }
 
     /// Returns the `number` of a new [`Busy`], [`Sync`] or batch.
-    pub fn next_number(&mut self) -> u32 {
+    pub(crate) fn next_number(&mut self) -> u32 {
         let number = self.next_number;
         self.next_number = number.wrapping_add(1);
         number

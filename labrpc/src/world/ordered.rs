@@ -13,7 +13,7 @@ use std::time::Duration;
 const MIN_NOTICE: Duration = Duration::from_millis(1);
 
 impl<P: Process> World<P> {
-    /// Makes all links behave like TCP connections. Added in version 0.6.0.
+    /// Makes all links behave like TCP connections.
     ///
     /// - Delays vary as before, but a message waits for the earlier ones on its link. None arrives
     ///   twice. A message that [may precede the sync](crate::Wire::may_precede_sync) still leaves

@@ -29,12 +29,12 @@ struct Batch<M> {
 }
 
 impl<M> Batches<M> {
-    pub fn is_syncing(&self) -> bool {
+    pub(crate) fn is_syncing(&self) -> bool {
         self.running.is_some()
     }
 
     /// Drops the messages to a node that wait for a sync.
-    pub fn drop_messages(&mut self, receiver: NodeId) {
+    pub(crate) fn drop_messages(&mut self, receiver: NodeId) {
         self.held.retain(|(to, _)| *to != receiver);
         if let Some(batch) = &mut self.running {
             batch.held.retain(|(to, _)| *to != receiver);
@@ -44,7 +44,7 @@ impl<M> Batches<M> {
 
 impl<P: Process> Node<P> {
     /// Returns whether the process takes steps during syncs. Call this before a step.
-    pub fn may_step_during_sync(&mut self) -> bool {
+    pub(crate) fn may_step_during_sync(&mut self) -> bool {
         if self.batches.is_none() && self.process.as_ref().is_some_and(P::steps_during_sync) {
             self.disk.begin_step();
             self.disk.track_syncs();
@@ -54,7 +54,7 @@ impl<P: Process> Node<P> {
     }
 
     /// Undoes a random number of the last unsynced writes, often all of them.
-    pub fn lose_batches(&mut self, seed: u64, id: NodeId) {
+    pub(crate) fn lose_batches(&mut self, seed: u64, id: NodeId) {
         if self.batches.take().is_some() {
             // `Node::rng` and the other crashes use the streams below this one.
             let mut rng = Rng::stream(seed, [0, id.index() as u64, 3 << 32 | u64::from(self.life)]);

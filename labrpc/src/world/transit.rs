@@ -85,7 +85,7 @@ impl<P: Process> World<P> {
     /// From now on, tells a caller when its call fails, as the network of the Go labs does. A call
     /// fails at once if its request or reply is lost at random. It fails after a while if its link
     /// is cut or its callee is down, also while the callee works on it. A caller may get several
-    /// results of one call, and should use the first. Added in version 0.8.0.
+    /// results of one call, and should use the first.
     pub fn track_calls(&mut self, calls: Calls<P::Message>) {
         self.calls = Some(Box::new(calls));
     }

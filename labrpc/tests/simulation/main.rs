@@ -1,5 +1,7 @@
 //! `Simulation`, and what protocols assume of their links.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod failures;
 mod faults;
 mod ordered;

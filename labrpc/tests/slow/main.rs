@@ -1,6 +1,8 @@
 //! Checks that `Simulation` finds ten known mistakes in three protocols. Plain `cargo test` leaves
 //! this out: run `cargo test --test slow`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 #[path = "../../examples/paxos/main.rs"]
 #[expect(dead_code, reason = "the tests don't call `main`")]
 mod paxos;

@@ -1,6 +1,8 @@
 //! Tests of the simulator, one module per topic. `test_node` and `service` define the processes
 //! that the tests run.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod batches;
 mod calls;
 mod clock;

@@ -18,7 +18,7 @@ pub(crate) struct Acknowledged {
 
 impl Acknowledged {
     /// Notes that a peer has all entries up to `index` on its disk, and that these are committed.
-    pub fn add(&mut self, slot: usize, index: Index) {
+    pub(crate) fn add(&mut self, slot: usize, index: Index) {
         if slot >= self.up_to.len() {
             self.up_to.resize(slot + 1, Index::BEFORE_FIRST);
         }
@@ -26,14 +26,14 @@ impl Acknowledged {
     }
 
     /// Checks that the log of a peer, which ends before `end`, has what the peer has acknowledged.
-    pub fn check(&mut self, slot: usize, end: Index) {
+    pub(crate) fn check(&mut self, slot: usize, end: Index) {
         if self.up_to.get(slot).is_some_and(|&up_to| end <= up_to) {
             self.forgetful = Some(slot);
         }
     }
 
     /// Notes that a peer has lost its disk, and takes part again with a new one.
-    pub fn on_new_disk(&mut self, slot: usize) {
+    pub(crate) fn on_new_disk(&mut self, slot: usize) {
         if slot < self.up_to.len() {
             self.up_to[slot] = Index::BEFORE_FIRST;
         }
@@ -41,7 +41,7 @@ impl Acknowledged {
     }
 
     /// Returns the slot of a peer that has forgotten something.
-    pub fn forgetful(&self) -> Option<usize> {
+    pub(crate) fn forgetful(&self) -> Option<usize> {
         self.forgetful
     }
 }

@@ -10,7 +10,7 @@ use crate::types::{Index, LogId};
 
 impl Leader {
     /// Appends an entry with a configuration, which counts at once (rule 1).
-    pub fn on_change(
+    pub(crate) fn on_change(
         &mut self,
         node: &mut Node,
         cx: &mut Cx<'_>,

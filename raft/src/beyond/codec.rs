@@ -22,7 +22,7 @@ const HAS_CONFIGURATION: u64 = 1 << 63;
 
 impl Message {
     /// Returns the message as bytes, for [`decode`](Self::decode). Your transport must frame them,
-    /// and tell the receiver who has sent them. Added in version 0.8.0.
+    /// and tell the receiver who has sent them.
     ///
     /// ```
     /// use raft::{InstallSnapshot, LogId, Message, Term};
@@ -36,7 +36,7 @@ impl Message {
         labgob::encode(self)
     }
 
-    /// Decodes a message of any size that fills all of `bytes`. Added in version 0.8.0.
+    /// Decodes a message of any size that fills all of `bytes`.
     ///
     /// Any other bytes give an error, and never a panic. The memory that this allocates is bounded
     /// by the length of the input, whatever lengths the input claims.

@@ -50,17 +50,17 @@ enum PeerKind {
 
 impl Configurations {
     /// Returns the configuration that counts, committed or not.
-    pub fn latest(&self) -> Option<&Members> {
+    pub(crate) fn latest(&self) -> Option<&Members> {
         self.all.last().map(|it| &it.members)
     }
 
     /// Returns the index of the [latest](Self::latest) configuration.
-    pub fn latest_index(&self) -> Index {
+    pub(crate) fn latest_index(&self) -> Index {
         self.all.last().map_or(Index::BEFORE_FIRST, |it| it.index)
     }
 
     /// Returns the configuration as of an entry.
-    pub fn at(&self, index: Index) -> Option<&Members> {
+    pub(crate) fn at(&self, index: Index) -> Option<&Members> {
         self.all.iter().rev().find(|it| it.index <= index).map(|it| &it.members)
     }
 
@@ -71,32 +71,32 @@ impl Configurations {
 
     /// Returns whether a peer is a voter or a learner.
     #[inline]
-    pub fn is_member(&self, slot: usize) -> bool {
+    pub(crate) fn is_member(&self, slot: usize) -> bool {
         self.kind(slot) != PeerKind::Outside
     }
 
     #[inline]
-    pub fn votes(&self, slot: usize) -> bool {
+    pub(crate) fn votes(&self, slot: usize) -> bool {
         self.non_voters == 0 || self.kind(slot) == PeerKind::Voter
     }
 
     /// Returns the peers with which this server booted.
-    pub fn initial_peers<'a>(&self, peers: &'a [NodeId]) -> &'a [NodeId] {
+    pub(crate) fn initial_peers<'a>(&self, peers: &'a [NodeId]) -> &'a [NodeId] {
         &peers[..peers.len() - self.added_slots]
     }
 
     /// Adds the configuration of an entry at the end of the log.
-    pub fn push(&mut self, index: Index, members: Members) {
+    pub(crate) fn push(&mut self, index: Index, members: Members) {
         self.all.push(Configuration { index, members });
     }
 
     /// Forgets the configurations of the entries from this one on.
-    pub fn truncate(&mut self, from: Index) {
+    pub(crate) fn truncate(&mut self, from: Index) {
         self.all.retain(|it| it.index < from);
     }
 
     /// Replaces the configurations up to the last entry of a snapshot by that of the snapshot.
-    pub fn compact(&mut self, last: Index, of_snapshot: Option<Members>) {
+    pub(crate) fn compact(&mut self, last: Index, of_snapshot: Option<Members>) {
         self.all.retain(|it| it.index > last);
         if let Some(members) = of_snapshot {
             self.all.insert(0, Configuration { index: last, members });
@@ -107,7 +107,7 @@ impl Configurations {
     ///
     /// Slots are never removed. Votes, `matchIndex` and the replies to a round are kept by slot, so
     /// a server that moved to another slot would inherit the replies of another server.
-    pub fn assign_slots(&mut self, me: NodeId, peers: &mut Vec<NodeId>) {
+    pub(crate) fn assign_slots(&mut self, me: NodeId, peers: &mut Vec<NodeId>) {
         let Some(Configuration { members, .. }) = self.all.last() else {
             return self.return_to_initial(peers.len());
         };
@@ -156,13 +156,13 @@ pub(crate) struct Lag {
 
 impl Lag {
     /// Returns the lag of a follower that has everything.
-    pub fn caught_up(now: Instant) -> Self {
+    pub(crate) fn caught_up(now: Instant) -> Self {
         Self { caught_up_at: Some(now), ..Self::default() }
     }
 
     /// Notes that the follower has the entries up to `matched`.
     #[inline]
-    pub fn on_matched(&mut self, matched: Index, commit_index: Index, now: Instant) {
+    pub(crate) fn on_matched(&mut self, matched: Index, commit_index: Index, now: Instant) {
         if matched < self.goal {
             return;
         }
@@ -171,7 +171,7 @@ impl Lag {
         self.goal_set_at = Some(now);
     }
 
-    pub fn keeps_up(&self, now: Instant) -> bool {
+    pub(crate) fn keeps_up(&self, now: Instant) -> bool {
         self.caught_up_at.is_some_and(|at| now.since(at) < MAX_LAG)
     }
 }

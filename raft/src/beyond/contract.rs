@@ -10,8 +10,7 @@ const BATCHES: u32 = 300;
 /// How many of the last calls an error shows.
 const SHOWN_CALLS: usize = 12;
 
-/// Checks that your own [`Persister`] does what Raft needs. Call it in a test. Added in version
-/// 0.8.0.
+/// Checks that your own [`Persister`] does what Raft needs. Call it in a test.
 ///
 /// - `disk` must be new and empty.
 /// - `sync` makes all writes durable, as your loop does before it sends messages.
@@ -62,8 +61,7 @@ pub fn check_persister<P: Persister>(
     Ok(())
 }
 
-/// How a [`Persister`] has broken its contract, with the calls that led there. Added in version
-/// 0.8.0.
+/// How a [`Persister`] has broken its contract, with the calls that led there.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PersisterError(String);
 

@@ -91,14 +91,14 @@ impl Raft {
 impl Node {
     /// Returns whether the settings allow changes. Without pre-vote, a removed server would depose
     /// the leader each time that its election timer fires.
-    pub fn may_change(&self) -> bool {
+    pub(crate) fn may_change(&self) -> bool {
         self.config.pre_vote && self.config.check_quorum
     }
 
     // ---- following the log (rule 1) ----------------------------------------------------------
 
     /// Reads the configurations at boot, after the log has been repaired.
-    pub fn load_configurations(&mut self, disk: &dyn Persister, is_added: bool) {
+    pub(crate) fn load_configurations(&mut self, disk: &dyn Persister, is_added: bool) {
         self.configurations.is_added = is_added;
         let covered = self.log.last_included().index;
         let of_snapshot = split_configuration(disk.snapshot()).map(|(members, _)| members);
@@ -110,20 +110,20 @@ impl Node {
 
     /// Notes an entry that has been appended.
     #[inline]
-    pub fn on_record(&mut self, index: Index, record: &[u8]) {
+    pub(crate) fn on_record(&mut self, index: Index, record: &[u8]) {
         if has_configuration(record) {
             self.add_configuration(index, record);
         }
     }
 
     /// Forgets the configurations of the entries from this one on.
-    pub fn drop_configurations(&mut self, from: Index) {
+    pub(crate) fn drop_configurations(&mut self, from: Index) {
         self.configurations.truncate(from);
         self.update_peers();
     }
 
     /// Replaces the configurations up to the last entry of a snapshot by that of the snapshot.
-    pub fn on_snapshot(&mut self, last: Index, configuration: Option<Members>) {
+    pub(crate) fn on_snapshot(&mut self, last: Index, configuration: Option<Members>) {
         self.configurations.compact(last, configuration);
         self.update_peers();
     }
@@ -149,7 +149,7 @@ impl Node {
 
     /// Notes that a follower has the entries up to `matched`, if this leader measures its lag.
     #[inline]
-    pub fn measure_lag(&mut self, slot: usize, matched: Index, now: Instant) {
+    pub(crate) fn measure_lag(&mut self, slot: usize, matched: Index, now: Instant) {
         // A new leader's commit index is too low, so followers would seem to have everything.
         if slot < self.timers.lags.len() && self.has_committed_in_term() {
             self.timers.lags[slot].on_matched(matched, self.commit_index, now);
@@ -158,7 +158,7 @@ impl Node {
 
     /// Returns this leader and the followers that keep up. The first call in a term starts the
     /// measurement, so it returns no follower.
-    pub fn keeping_up(&mut self, now: Instant) -> Vec<NodeId> {
+    pub(crate) fn keeping_up(&mut self, now: Instant) -> Vec<NodeId> {
         self.timers.lags.resize(self.peers.len(), Lag::default());
         let mut ids = vec![self.me];
         for (id, lag) in self.peers.iter().zip(&self.timers.lags) {
@@ -171,7 +171,7 @@ impl Node {
 
     /// Returns the configuration that this leader may append for a change. `version` is that of the
     /// configuration to which the caller wants to apply the change.
-    pub fn next_configuration(
+    pub(crate) fn next_configuration(
         &mut self,
         now: Instant,
         version: u64,
@@ -202,7 +202,7 @@ impl Node {
     }
 
     /// Returns the latest configuration, or the initial servers before the first change.
-    pub fn current_configuration(&self) -> Members {
+    pub(crate) fn current_configuration(&self) -> Members {
         if let Some(latest) = self.configurations.latest() {
             return latest.clone();
         }

@@ -98,7 +98,7 @@ pub(crate) struct Rejoining {
 }
 
 impl Rejoining {
-    pub fn new(node: &Node, cx: &mut Cx<'_>) -> Self {
+    pub(crate) fn new(node: &Node, cx: &mut Cx<'_>) -> Self {
         cx.note("lost its disk", format_args!("asks all others for their terms"));
         Self { number: cx.rng.next_u64(), terms: vec![None; node.peers.len()] }
     }
@@ -108,12 +108,12 @@ impl Rejoining {
     }
 
     /// Returns when to ask again.
-    pub fn next_wakeup(&self, node: &Node) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self, node: &Node) -> Option<Instant> {
         self.silent().map(|slot| node.timers.resend[slot]).min()
     }
 
     /// Asks the peers that have not answered.
-    pub fn on_wakeup(&self, node: &mut Node, cx: &mut Cx<'_>) {
+    pub(crate) fn on_wakeup(&self, node: &mut Node, cx: &mut Cx<'_>) {
         for slot in self.silent() {
             if node.timers.resend[slot] <= cx.now {
                 cx.send(node.peers[slot], Message::Rejoin(Rejoin { number: self.number }));
@@ -124,7 +124,7 @@ impl Rejoining {
 
     /// Handles an answer. When it is the last one, returns the term in which the server takes part
     /// again.
-    pub fn on_reply(&mut self, slot: usize, reply: &RejoinReply) -> Option<Term> {
+    pub(crate) fn on_reply(&mut self, slot: usize, reply: &RejoinReply) -> Option<Term> {
         if reply.number == self.number {
             self.terms[slot] = Some(reply.term);
         }
@@ -164,7 +164,7 @@ impl Raft {
 impl Node {
     /// Sends this server's term to a server that has lost its disk, unless this server can't vote
     /// itself, or the servers have changed.
-    pub fn on_rejoin(&self, cx: &mut Cx<'_>, from: NodeId, request: &Rejoin) {
+    pub(crate) fn on_rejoin(&self, cx: &mut Cx<'_>, from: NodeId, request: &Rejoin) {
         if self.may_vote() && self.configurations.latest().is_none() {
             let reply = RejoinReply { term: self.term(), number: request.number };
             cx.send(from, Message::RejoinReply(reply));

@@ -22,7 +22,7 @@ use labrpc::{Kind, NodeId, Wire};
 
 impl Raft {
     /// Returns whether this server knows that a committed change has removed it. It then ignores
-    /// all messages, also after a restart, and you can stop it. Added in version 0.8.0.
+    /// all messages, also after a restart, and you can stop it.
     ///
     /// A removed server asks the servers that it knows after each election timeout. It learns of
     /// its removal from the first one that knows of the commit.
@@ -54,7 +54,7 @@ impl Raft {
 
 impl Node {
     /// Sends a `PreVote` to the servers that an election timeout wouldn't ask anyway.
-    pub fn ask_about_removal(&self, cx: &mut Cx<'_>) {
+    pub(crate) fn ask_about_removal(&self, cx: &mut Cx<'_>) {
         if !self.uses_notices || !self.may_change() || self.removed_by.is_some() {
             return;
         }
@@ -74,7 +74,7 @@ impl Node {
 
     /// Sends a notice if a message is a request of a removed server.
     #[inline]
-    pub fn maybe_send_notice(&self, cx: &mut Cx<'_>, from: NodeId, message: &Message) {
+    pub(crate) fn maybe_send_notice(&self, cx: &mut Cx<'_>, from: NodeId, message: &Message) {
         if self.uses_notices
             && let Some(committed) = self.configurations.at(self.commit_index)
             && committed.has_removed(from)

@@ -12,7 +12,7 @@ use labrpc::{Context, Instant, NodeId};
 use std::fmt;
 
 impl Raft {
-    /// Begins to hand this server's leadership to the voter `to`. Added in version 0.8.0.
+    /// Begins to hand this server's leadership to the voter `to`.
     ///
     /// The leader sends `to` the entries that it lacks, and then lets it start an election. Until
     /// then, [`propose`](crate::Consensus::propose) and [`change`](crate::Raft::change) fail
@@ -37,7 +37,7 @@ impl Raft {
     }
 
     /// Returns the server to which this leader is [transferring](Self::transfer_leadership) its
-    /// leadership. Added in version 0.8.0.
+    /// leadership.
     #[inline]
     pub fn successor(&self) -> Option<NodeId> {
         let Role::Leader(leader) = &self.role else { return None };
@@ -64,7 +64,7 @@ impl Raft {
     }
 }
 
-/// Why a [transfer of leadership](Raft::transfer_leadership) can't begin. Added in version 0.8.0.
+/// Why a [transfer of leadership](Raft::transfer_leadership) can't begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TransferError {
@@ -95,7 +95,7 @@ pub(crate) struct Transfer {
 impl Leader {
     /// Begins a transfer to the voter `to`, in place of any other. If that is this server, there is
     /// no transfer afterwards.
-    pub fn begin_transfer(&mut self, node: &Node, cx: &mut Cx<'_>, to: NodeId) {
+    pub(crate) fn begin_transfer(&mut self, node: &Node, cx: &mut Cx<'_>, to: NodeId) {
         let give_up = cx.now + node.config.election_timeout.end;
         let slot = node.peers.iter().position(|peer| *peer == to);
         self.transfer = slot.map(|slot| Transfer { slot, give_up });
@@ -109,7 +109,7 @@ impl Leader {
 
     /// Returns the server to which a transfer is under way.
     #[inline]
-    pub fn successor(&self, node: &Node) -> Option<NodeId> {
+    pub(crate) fn successor(&self, node: &Node) -> Option<NodeId> {
         self.transfer.map(|transfer| node.peers[transfer.slot])
     }
 

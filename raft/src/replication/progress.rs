@@ -52,18 +52,18 @@ pub(crate) fn total_bytes(appends: &VecDeque<Append>) -> usize {
 
 impl Progress {
     /// A server that the leader hasn't probed.
-    pub const UNKNOWN: Self =
+    pub(crate) const UNKNOWN: Self =
         Self { match_index: Index::BEFORE_FIRST, state: ProgressState::Outside };
 
     /// Returns whether the leader streams to this follower and no append with entries awaits a
     /// reply.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         matches!(&self.state, ProgressState::Streaming { in_flight, .. } if in_flight.is_empty())
     }
 
     /// Returns whether there are entries that can be sent to this follower now.
     #[inline]
-    pub fn has_unsent(&self, node: &Node, slot: usize) -> bool {
+    pub(crate) fn has_unsent(&self, node: &Node, slot: usize) -> bool {
         let ProgressState::Streaming { in_flight, .. } = &self.state else { return false };
         let last_sent = in_flight.back().map_or(self.match_index, |append| append.last);
         last_sent < last_for(node, slot)
@@ -71,7 +71,7 @@ impl Progress {
             && total_bytes(in_flight) <= IN_FLIGHT_LIMIT
     }
 
-    pub fn start_streaming(&mut self, match_index: Index) {
+    pub(crate) fn start_streaming(&mut self, match_index: Index) {
         self.match_index = self.match_index.max(match_index);
         self.state = ProgressState::Streaming { in_flight: VecDeque::new(), resent: false };
     }

@@ -8,7 +8,7 @@ use labrpc::Instant;
 
 impl Leader {
     /// Starts a read. Its result will be in [`Node::finished_reads`].
-    pub fn on_read(&mut self, node: &mut Node, cx: &mut Cx<'_>) -> ReadId {
+    pub(crate) fn on_read(&mut self, node: &mut Node, cx: &mut Cx<'_>) -> ReadId {
         if self.reads.is_round_open() && !self.reads.has_new_reads() && may_overlap(cx) {
             // This is the first read of the next round. The timer is set for a retry of the open
             // round. It now starts the next one instead.

@@ -1,6 +1,8 @@
 //! Tests of stores without a network, and of one server or one clerk alone. Tests of clusters under
 //! faults are in `tests/scenarios`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod bytes;
 mod configurations;
 mod exchange;

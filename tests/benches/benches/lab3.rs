@@ -1,5 +1,7 @@
 //! Benchmarks of the scenarios of lab 3, including monitors and linearizability checks.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod suite;
 
 use criterion::{Criterion, criterion_group, criterion_main};

@@ -1,6 +1,8 @@
 //! Benchmarks of the scenarios of lab 4, including monitors and linearizability checks, and of the
 //! throughput of the sharded store with 1 to 16 groups.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod suite;
 
 use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};

@@ -2,6 +2,8 @@
 //!
 //! Run it with `cargo bench -p benches --bench linear`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use linearizability::{
     DEFAULT_LIMIT, Kv, KvOp, KvOperation, Verdict, check, check_kv, from_json_lines, to_json_lines,

@@ -30,7 +30,7 @@ pub(crate) struct RequestId {
 }
 
 impl RequestId {
-    pub fn of_new_clerk(rng: &mut Rng) -> Self {
+    pub(crate) fn of_new_clerk(rng: &mut Rng) -> Self {
         Self { client: ClientId::random(rng), seq: Seq::default() }
     }
 }

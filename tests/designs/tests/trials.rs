@@ -1,5 +1,7 @@
 //! Each solution passes, each mistake is caught, and the tools explain the mistakes.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 #[path = "trials/compression.rs"]
 mod compression;
 #[path = "trials/losses.rs"]

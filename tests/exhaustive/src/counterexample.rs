@@ -9,7 +9,7 @@ use harness::Failure;
 ///
 /// Adds these silent steps to the path. Then removes each step without which the same property still
 /// fails.
-pub fn explain<C: Explored>(
+pub(crate) fn explain<C: Explored>(
     system: &mut System<C>,
     mut path: Vec<Action>,
     mut failure: Failure,

@@ -8,13 +8,13 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hash, Hasher};
 
 /// The stored results of a function, by its arguments.
 #[expect(clippy::disallowed_types, reason = "never iterated, and the hasher has no random seed")]
-pub type Memo<K, V> = std::collections::HashMap<K, V, Hashing>;
+pub(crate) type Memo<K, V> = std::collections::HashMap<K, V, Hashing>;
 
 type Hashing = BuildHasherDefault<StableHasher>;
 
 /// A hasher that gives the same hashes with every version of the standard library.
 #[derive(Default)]
-pub struct StableHasher(Fingerprint);
+pub(crate) struct StableHasher(Fingerprint);
 
 impl Hasher for StableHasher {
     fn write(&mut self, bytes: &[u8]) {
@@ -37,7 +37,7 @@ impl Hasher for StableHasher {
 ///
 /// Values are compared in full, so different values with the same hash get different numbers.
 #[derive(Clone, Debug)]
-pub struct Interner<T> {
+pub(crate) struct Interner<T> {
     items: Vec<T>,
     /// A hash table with open addressing. Each slot has the number of an item, or [`FREE`]. The length
     /// is a power of two.
@@ -57,7 +57,7 @@ impl<T: Hash + Eq> Interner<T> {
     ///
     /// # Panics
     /// If there are already 2³² − 1 values.
-    pub fn add(&mut self, item: T) -> (u32, bool) {
+    pub(crate) fn add(&mut self, item: T) -> (u32, bool) {
         let slot = self.slot(&item);
         if self.slots[slot] != FREE {
             return (self.slots[slot], false);
@@ -95,12 +95,12 @@ impl<T: Hash + Eq> Interner<T> {
     }
 
     /// Returns the value with this number.
-    pub fn get(&self, number: u32) -> &T {
+    pub(crate) fn get(&self, number: u32) -> &T {
         &self.items[number as usize]
     }
 
     /// Returns the number of values.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.items.len()
     }
 }

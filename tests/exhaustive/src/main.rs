@@ -20,7 +20,7 @@ type Stopwatch = std::time::Instant;
 /// After each step, the safety properties of the Raft paper are checked. With smaller limits, the search
 /// is faster.
 #[derive(Debug, Parser)]
-#[command(version = labgob::internal::RELEASE)]
+#[command(version)]
 #[command(after_help = EXIT_STATUS, args_conflicts_with_subcommands = true)]
 struct Arguments {
     #[command(subcommand)]

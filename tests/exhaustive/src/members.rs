@@ -90,7 +90,7 @@ pub(crate) enum Edit {
 
 impl Edit {
     /// Returns whether this changes a list, and needs no more than these machines.
-    pub fn fits(self, list: &Members, machines: u8) -> bool {
+    pub(crate) fn fits(self, list: &Members, machines: u8) -> bool {
         match self {
             Self::Add => list.highest.index() + 1 < machines.into(),
             Self::Promote(id) => list.get(id).is_some_and(|it| !it.is_voter),

@@ -4,7 +4,7 @@ use labrpc::NodeId;
 
 /// A message with its sender and its receiver.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Envelope<M> {
+pub(crate) struct Envelope<M> {
     pub from: NodeId,
     pub to: NodeId,
     pub message: M,
@@ -12,7 +12,7 @@ pub struct Envelope<M> {
 
 /// A message in flight: the indexes of its sender and its receiver, and the number of its [`Envelope`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Flight {
+pub(crate) struct Flight {
     pub from: u8,
     pub to: u8,
     pub envelope: u32,
@@ -27,18 +27,18 @@ pub struct Flight {
 /// the oldest is lost when there are too many. Without a limit, the order of sending has no effect, so
 /// they are sorted by the numbers of their envelopes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Network {
+pub(crate) struct Network {
     flights: Box<[Flight]>,
 }
 
 impl Network {
     /// Returns all messages in flight.
-    pub fn flights(&self) -> &[Flight] {
+    pub(crate) fn flights(&self) -> &[Flight] {
         &self.flights
     }
 
     /// Returns the numbers of the messages' envelopes as a bit set.
-    pub fn mask(&self) -> Box<[u64]> {
+    pub(crate) fn mask(&self) -> Box<[u64]> {
         let end = self.flights.iter().map(|it| it.envelope as usize + 1).max().unwrap_or(0);
         let mut mask = vec![0; end.div_ceil(64)];
         for flight in &self.flights {
@@ -49,7 +49,7 @@ impl Network {
 
     /// Returns the network after more messages were sent. Only the latest `most` messages stay in flight
     /// on each link.
-    pub fn with(&self, sent: &[Flight], most: Option<u8>) -> Self {
+    pub(crate) fn with(&self, sent: &[Flight], most: Option<u8>) -> Self {
         let mut flights = self.flights.to_vec();
         for &flight in sent {
             let link = |other: &Flight| (other.from, other.to);

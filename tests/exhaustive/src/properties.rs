@@ -9,7 +9,7 @@ use raft::{Index, LogId, Members};
 /// The part of a server's state on which the properties depend. The properties are checked when this
 /// part changes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Observation {
+pub(crate) struct Observation {
     pub me: NodeId,
     pub term: u64,
     pub is_leader: bool,
@@ -31,7 +31,7 @@ pub struct Observation {
 
 /// How many more events of each kind may happen; `None` for any number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Budget {
+pub(crate) struct Budget {
     pub elections: Option<u8>,
     pub heartbeats: Option<u8>,
     pub crashes: u8,
@@ -43,7 +43,7 @@ pub struct Budget {
 
 /// The past events on which properties depend, and the number of events that may still happen.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct History {
+pub(crate) struct History {
     /// The leader of each term, from term 1; `None` if the term has had no leader.
     leaders: Vec<Option<NodeId>>,
     /// For each index from 1, the command that servers have applied there, and the lowest term in which
@@ -70,7 +70,7 @@ impl Budget {
 }
 
 impl Observation {
-    pub fn of<C: Extensions>(server: &Server<C>) -> Self {
+    pub(crate) fn of<C: Extensions>(server: &Server<C>) -> Self {
         let (status, view) = (server.raft.status(), server.raft.view());
         let mut observation = Self {
             me: server.me,
@@ -117,14 +117,14 @@ impl Observation {
 
 impl History {
     /// Creates an empty history for terms up to `terms`.
-    pub fn new(terms: u8, left: Budget) -> Self {
+    pub(crate) fn new(terms: u8, left: Budget) -> Self {
         let leaders = vec![None; terms.into()];
         Self { leaders, applied: Vec::new(), proposed: 0, left }
     }
 
     /// Returns whether every failure that can follow `other` can follow this history too. That is so if
     /// this history allows at least as many events as `other`, and has all its facts.
-    pub fn covers(&self, other: &Self) -> bool {
+    pub(crate) fn covers(&self, other: &Self) -> bool {
         let mut leaders = self.leaders.iter().zip(&other.leaders);
         let mut applied = self.applied.iter().zip(&other.applied);
         self.proposed == other.proposed
@@ -135,13 +135,13 @@ impl History {
     }
 
     /// Returns whether a server has been a leader.
-    pub fn has_led(&self, server: NodeId) -> bool {
+    pub(crate) fn has_led(&self, server: NodeId) -> bool {
         self.leaders.contains(&Some(server))
     }
 
     /// Checks all properties after a step that changed the observation of one server. `others` has the
     /// observations of the other servers.
-    pub fn check<'a>(
+    pub(crate) fn check<'a>(
         &mut self,
         before: &Observation,
         after: &'a Observation,

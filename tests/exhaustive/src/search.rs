@@ -49,7 +49,7 @@ impl Found {
 }
 
 /// Explores the states of a system until a property is violated or more than `max_states` states are found.
-pub fn search<C: Explored>(
+pub(crate) fn search<C: Explored>(
     system: &mut System<C>,
     covering: bool,
     max_states: usize,

@@ -21,7 +21,7 @@ const LONG: Duration = Duration::from_secs(3600);
 
 /// A running server with its disk and its service.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Server<C> {
+pub(crate) struct Server<C> {
     pub me: NodeId,
     pub raft: C,
     /// The disk between steps, when all writes are durable.
@@ -32,7 +32,7 @@ pub struct Server<C> {
 
 /// An event at a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Event {
+pub(crate) enum Event {
     /// The message in the [`Envelope`] with this number arrives.
     Message(u32),
     /// All timers expire.
@@ -50,7 +50,7 @@ pub enum Event {
 }
 
 /// The result of a step.
-pub struct Step<C: Consensus> {
+pub(crate) struct Step<C: Consensus> {
     /// The server after the step.
     pub server: Server<C>,
     /// The part of that server's state on which the properties depend.
@@ -63,7 +63,12 @@ pub struct Step<C: Consensus> {
 
 impl<C: Explored> Server<C> {
     /// Starts a server from a disk.
-    pub fn boot(me: NodeId, peers: &[NodeId], disk: Disk, notes: &mut Notes) -> Outcome<Step<C>> {
+    pub(crate) fn boot(
+        me: NodeId,
+        peers: &[NodeId],
+        disk: Disk,
+        notes: &mut Notes,
+    ) -> Outcome<Step<C>> {
         catch_panic(|| {
             let mut disk = RecordingDisk { disk, before_writes: Vec::new() };
             let mut sent = Vec::new();
@@ -75,7 +80,7 @@ impl<C: Explored> Server<C> {
     }
 
     /// Handles an event. A panic is returned as a failure.
-    pub fn step(
+    pub(crate) fn step(
         &self,
         peers: &[NodeId],
         envelopes: &Interner<Envelope<C::Message>>,

@@ -13,7 +13,7 @@ use raft::Consensus;
 /// A state of the whole system. Each number stands for an item in one of the [`Interner`]s of
 /// [`System`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct State {
+pub(crate) struct State {
     pub servers: [u32; MOST_SERVERS],
     network: u32,
     history: u32,
@@ -21,7 +21,7 @@ pub struct State {
 
 /// An event at one of the servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Action {
+pub(crate) struct Action {
     /// The index of the server.
     slot: u8,
     event: Event,
@@ -60,7 +60,7 @@ impl Interrupted {
 }
 
 /// The system to explore, with everything that is known about it so far.
-pub struct System<C: Consensus> {
+pub(crate) struct System<C: Consensus> {
     bounds: Bounds,
     /// The first servers.
     peers: Vec<NodeId>,
@@ -89,7 +89,7 @@ pub struct System<C: Consensus> {
 
 impl<C: Explored> System<C> {
     /// Creates a system of new servers.
-    pub fn new(bounds: Bounds) -> Outcome<Self> {
+    pub(crate) fn new(bounds: Bounds) -> Outcome<Self> {
         let peers: Vec<_> = (0..bounds.servers.into()).map(NodeId::new).collect();
         let boot = |me: &NodeId| Server::boot(*me, &peers, Disk::default(), &mut Notes::off());
         let steps = peers.iter().map(boot).collect::<Outcome<_>>()?;
@@ -98,7 +98,7 @@ impl<C: Explored> System<C> {
 
     /// Creates a system whose servers have made these steps, and have committed all commands so far. Leaders may make a
     /// number of `changes`, each one of the `edits`.
-    pub fn after(
+    pub(crate) fn after(
         steps: Vec<Step<C>>,
         peers: Vec<NodeId>,
         bounds: Bounds,
@@ -142,12 +142,12 @@ impl<C: Explored> System<C> {
     }
 
     /// Returns the first state.
-    pub fn first(&self) -> State {
+    pub(crate) fn first(&self) -> State {
         self.first
     }
 
     /// Returns the number of distinct server states and of distinct steps.
-    pub fn sizes(&self) -> (usize, usize) {
+    pub(crate) fn sizes(&self) -> (usize, usize) {
         (self.servers.len(), self.transitions.len())
     }
 
@@ -155,7 +155,7 @@ impl<C: Explored> System<C> {
 
     /// Returns all actions that are possible in a state. With [`Bounds::symmetry`], only the first of
     /// the unused servers acts.
-    pub fn actions(&mut self, state: &State) -> Vec<Action> {
+    pub(crate) fn actions(&mut self, state: &State) -> Vec<Action> {
         let (mut actions, mut unused) = (Vec::new(), 0);
         for slot in 0..self.bounds.servers {
             if self.bounds.symmetry && self.is_unused(state, slot) {
@@ -219,7 +219,7 @@ impl<C: Explored> System<C> {
     }
 
     /// Returns whether an action is possible in a state. Ignores symmetry.
-    pub fn is_possible(&mut self, state: &State, action: Action) -> bool {
+    pub(crate) fn is_possible(&mut self, state: &State, action: Action) -> bool {
         let mut actions = Vec::new();
         self.actions_of(state, action.slot, &mut actions);
         actions.contains(&action)
@@ -228,7 +228,7 @@ impl<C: Explored> System<C> {
     // ---- Results of actions ------------------------------------------------------------------
 
     /// Returns the state after an action, or the property that it violates.
-    pub fn next(&mut self, state: &State, action: Action) -> Outcome<State> {
+    pub(crate) fn next(&mut self, state: &State, action: Action) -> Outcome<State> {
         let Action { slot, event, interrupted } = action;
         let slot = usize::from(slot);
         let before = state.servers[slot];
@@ -360,7 +360,7 @@ impl<C: Explored> System<C> {
     /// Returns whether `a` covers `b`: every failure that can follow `b` can follow `a` too. That is so
     /// if the servers are in the same states, and `a` has at least the messages in flight, the remaining
     /// events and the recorded facts of `b`.
-    pub fn covers(&self, a: &State, b: &State) -> bool {
+    pub(crate) fn covers(&self, a: &State, b: &State) -> bool {
         let (more, fewer) = (&self.masks[a.network as usize], &self.masks[b.network as usize]);
         a.servers == b.servers
             && fewer.len() <= more.len()
@@ -370,7 +370,7 @@ impl<C: Explored> System<C> {
     }
 
     /// Returns the state after all silent steps: those that only send messages.
-    pub fn saturate(&mut self, state: &State) -> State {
+    pub(crate) fn saturate(&mut self, state: &State) -> State {
         let key = (state.servers, state.network);
         if let Some(&network) = self.saturated.get(&key) {
             return State { network, ..*state };
@@ -390,7 +390,7 @@ impl<C: Explored> System<C> {
     }
 
     /// Returns the actions that send new messages and change nothing else, each with these messages.
-    pub fn silent(&mut self, state: &State) -> Vec<(Action, u32)> {
+    pub(crate) fn silent(&mut self, state: &State) -> Vec<(Action, u32)> {
         let mut silent = Vec::new();
         for slot in 0..self.bounds.servers {
             let server = state.servers[usize::from(slot)];
@@ -415,7 +415,7 @@ impl<C: Explored> System<C> {
 
     /// Describes an action. The first line is the event. The other lines are the server's trace notes,
     /// then the failure and the crashes, if there are any.
-    pub fn describe(&mut self, state: &State, action: Action) -> Vec<String> {
+    pub(crate) fn describe(&mut self, state: &State, action: Action) -> Vec<String> {
         let Action { slot, event, interrupted } = action;
         let number = state.servers[usize::from(slot)];
         let after_writes = interrupted.map_or_else(Vec::new, |at| {

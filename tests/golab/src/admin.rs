@@ -15,7 +15,7 @@ use shardmaster::{Config, ConfigNum, Gid, Op, Reply};
 use std::cell::RefMut;
 use std::collections::BTreeMap;
 
-pub struct Admin {
+pub(crate) struct Admin {
     remote: Remote,
     /// The lowest server of the controller.
     controller: NodeId,
@@ -23,7 +23,7 @@ pub struct Admin {
 }
 
 impl Admin {
-    pub fn new(remote: Remote, servers: &[NodeId]) -> Self {
+    pub(crate) fn new(remote: Remote, servers: &[NodeId]) -> Self {
         let controller = *servers.iter().min().expect("a controller has servers");
         Self { remote, controller, reply: None }
     }

@@ -8,14 +8,14 @@ use std::sync::{Mutex, PoisonError};
 static TAKEN: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
 /// Binds this thread and its new processes to a core, until it is dropped.
-pub struct Core {
+pub(crate) struct Core {
     number: usize,
     allowed: CpuSet,
 }
 
 impl Core {
     /// Prefers the core that the system has chosen. Returns `None` if all cores are taken.
-    pub fn take() -> Option<Self> {
+    pub(crate) fn take() -> Option<Self> {
         let allowed = sched_getaffinity(None).ok()?;
         let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
         let mut numbers = [sched_getcpu()].into_iter().chain(0..CpuSet::MAX_CPU);

@@ -104,7 +104,7 @@ fn boot_raft(cx: &mut Cx<'_>, peers: &[NodeId], setup: &Setup) -> Node {
 
 /// Returns the cases of a solution, each with its part in the default numbering. Also returns why
 /// others are left out.
-pub fn cases(solution: &'static Solution) -> (Vec<(Case, &'static str)>, Vec<String>) {
+pub(crate) fn cases(solution: &'static Solution) -> (Vec<(Case, &'static str)>, Vec<String>) {
     let (year, no_snapshots) = match &solution.source {
         Source::Go(course) => (course.year, course.obstacle_to_snapshots()),
         Source::Command(_) => (2023, None),

@@ -19,7 +19,7 @@ use std::process::{self, Command};
 use std::time::Duration;
 
 /// A process may use this much CPU time. The course gives each test as long by the clock.
-pub const MAX_CPU: Duration = Duration::from_secs(120);
+pub(crate) const MAX_CPU: Duration = Duration::from_secs(120);
 
 /// A process that has stopped answering gets this much time to end.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
@@ -39,7 +39,7 @@ const MAX_ANSWERS: usize = 1_000_000;
 /// How much of the output is read, for a step or for a failure.
 const MAX_PRINTED: u64 = 256 << 10;
 
-pub struct Child {
+pub(crate) struct Child {
     process: process::Child,
     input: BufReader<Connection>,
     /// The standard error. A pipe would block a step that prints much.
@@ -100,7 +100,7 @@ impl Write for Connection {
 }
 
 /// Returns the failure of a program that doesn't keep to the protocol.
-pub fn broken_protocol(why: impl Display) -> Failure {
+pub(crate) fn broken_protocol(why: impl Display) -> Failure {
     Failure::new("protocol", format!("breaks the protocol: {why}"))
 }
 
@@ -129,7 +129,7 @@ fn limit_cpu_time(process: &process::Child) {
 }
 
 impl Child {
-    pub fn start(mut command: Command, sources: &Path) -> io::Result<Self> {
+    pub(crate) fn start(mut command: Command, sources: &Path) -> io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
         socket.set_read_timeout(Some(PATIENCE))?;
         socket.set_write_timeout(Some(PATIENCE))?;
@@ -152,12 +152,12 @@ impl Child {
     }
 
     /// Adds a record that has no answer. It leaves with the next event.
-    pub fn tell(&mut self, record: &Record) {
+    pub(crate) fn tell(&mut self, record: &Record) {
         record.write(0, &mut self.buffer);
     }
 
     /// Sends an event, and returns the answers. The last one is `done`.
-    pub fn step(&mut self, time: u64, event: &Record) -> Outcome<Vec<Record>> {
+    pub(crate) fn step(&mut self, time: u64, event: &Record) -> Outcome<Vec<Record>> {
         self.exchange(time, event).map_err(|error| self.explain(&error))
     }
 
@@ -219,7 +219,7 @@ impl Child {
     }
 
     /// Returns what the process has printed since the last call, or the end of that.
-    pub fn take_printed(&mut self) -> String {
+    pub(crate) fn take_printed(&mut self) -> String {
         let text = self.read_printed(self.taken);
         self.taken = self.printed.metadata().map_or(0, |it| it.len());
         text
@@ -234,12 +234,12 @@ impl Child {
     }
 
     /// Frees the space of all that the process has printed.
-    pub fn forget_printed(&mut self) {
+    pub(crate) fn forget_printed(&mut self) {
         let _ = self.printed.set_len(0);
         self.taken = 0;
     }
 
-    pub fn cpu_time(&self) -> Duration {
+    pub(crate) fn cpu_time(&self) -> Duration {
         self.final_cpu.unwrap_or_else(|| cpu_time(self.process.id()))
     }
 }

@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 const SEPARATOR: u8 = b'~';
 
 #[derive(Default)]
-pub struct Commands {
+pub(crate) struct Commands {
     /// Each command that a leader has accepted, with its place.
     accepted: BTreeMap<Vec<u8>, LogId>,
 }
 
 impl Commands {
     /// Returns the command itself, unless a leader has already accepted it.
-    pub fn unique(&self, command: &[u8]) -> Vec<u8> {
+    pub(crate) fn unique(&self, command: &[u8]) -> Vec<u8> {
         if !self.accepted.contains_key(command) {
             return command.to_vec();
         }
@@ -26,21 +26,21 @@ impl Commands {
     }
 
     /// Reverses [`unique`](Self::unique).
-    pub fn original(unique: &[u8]) -> &[u8] {
+    pub(crate) fn original(unique: &[u8]) -> &[u8] {
         unique.split(|byte| *byte == SEPARATOR).next().unwrap_or_default()
     }
 
-    pub fn accept(&mut self, unique: &[u8], id: LogId) {
+    pub(crate) fn accept(&mut self, unique: &[u8], id: LogId) {
         self.accepted.insert(unique.to_vec(), id);
     }
 
-    pub fn place(&self, unique: &[u8]) -> Option<LogId> {
+    pub(crate) fn place(&self, unique: &[u8]) -> Option<LogId> {
         self.accepted.get(unique).copied()
     }
 
     /// Returns the place of the last command in a saved state. Finds none if the solution has
     /// compressed its log.
-    pub fn last_in(&self, state: &[u8]) -> Option<LogId> {
+    pub(crate) fn last_in(&self, state: &[u8]) -> Option<LogId> {
         gob::commands_from_end(state).find_map(|command| self.place(&command))
     }
 }

@@ -81,7 +81,7 @@ impl Overlay {
 }
 
 /// Compiles the program of a lab in the folder `scratch`, and returns its path.
-pub fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathBuf, String> {
+pub(crate) fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathBuf, String> {
     let package = course.package(lab);
     let folder = scratch.join(package);
     fs::create_dir_all(&folder)

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 
 /// The configurations of one controller. Their `holders` are empty.
 #[derive(Default)]
-pub struct Controller {
+pub(crate) struct Controller {
     known: BTreeMap<ConfigNum, Config>,
     /// The change that each clerk works on.
     pub changes: BTreeMap<NodeId, Op>,
 }
 
 /// The controllers of a run, each by its lowest server.
-pub type Configs = BTreeMap<NodeId, Controller>;
+pub(crate) type Configs = BTreeMap<NodeId, Controller>;
 
 fn gids(op: &Op) -> Vec<Gid> {
     match op {
@@ -28,7 +28,7 @@ fn gids(op: &Op) -> Vec<Gid> {
 
 impl Controller {
     /// Adds the reply to a query. Fails if an earlier reply differs.
-    pub fn learn(&mut self, config: &Config) -> Outcome {
+    pub(crate) fn learn(&mut self, config: &Config) -> Outcome {
         let known = self.known.entry(config.num).or_insert_with(|| config.clone());
         ensure!(
             known == config,
@@ -41,7 +41,7 @@ impl Controller {
 
     /// Answers a change for which the course has no rule, as our chapter does. Returns `None` if
     /// the change is valid, whatever becomes of the other clerks' changes.
-    pub fn answer_unspecified(&self, op: &Op) -> Option<Reply> {
+    pub(crate) fn answer_unspecified(&self, op: &Op) -> Option<Reply> {
         let latest = self.known.values().next_back();
         let num = latest.map_or(ConfigNum::new(0), |it| it.num);
         let is_member = |gid: &Gid| latest.is_some_and(|it| it.groups.contains_key(gid));

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// A part of the course with a program of its own, so that an error in one doesn't stop the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lab {
+pub(crate) enum Lab {
     Raft,
     Kv,
     Controller,
@@ -14,10 +14,10 @@ pub enum Lab {
 }
 
 impl Lab {
-    pub const ALL: [Self; 4] = [Self::Raft, Self::Kv, Self::Controller, Self::Shards];
+    pub(crate) const ALL: [Self; 4] = [Self::Raft, Self::Kv, Self::Controller, Self::Shards];
 
     /// Returns the lab of a part in the default numbering.
-    pub fn of_part(part: &str) -> Self {
+    pub(crate) fn of_part(part: &str) -> Self {
         match part {
             "3a" | "3b" | "3x" => Self::Kv,
             "4a" | "4ax" => Self::Controller,
@@ -28,7 +28,7 @@ impl Lab {
 }
 
 #[derive(Clone, Debug)]
-pub struct Course {
+pub(crate) struct Course {
     /// The folder with the packages, usually `src`.
     pub sources: PathBuf,
     /// The first year whose tests are those of this repository, as far as that matters.
@@ -43,7 +43,7 @@ pub struct Course {
 
 impl Course {
     /// Looks for the packages in a folder, in its `src`, and in the folders above it.
-    pub fn find(folder: &Path, scratch: &Path) -> Result<Self, String> {
+    pub(crate) fn find(folder: &Path, scratch: &Path) -> Result<Self, String> {
         let has_raft = |it: &PathBuf| {
             ["raft", "raft1"].iter().any(|raft| it.join(raft).join("raft.go").is_file())
         };
@@ -83,7 +83,7 @@ impl Course {
     }
 
     /// Returns the folder of a lab's package.
-    pub fn package(&self, lab: Lab) -> &'static str {
+    pub(crate) fn package(&self, lab: Lab) -> &'static str {
         match lab {
             Lab::Raft if self.year >= 2025 => "raft1",
             Lab::Raft => "raft",
@@ -96,12 +96,12 @@ impl Course {
     }
 
     /// Returns the folder of the package with the `Persister`.
-    pub fn persister_package(&self) -> &'static str {
+    pub(crate) fn persister_package(&self) -> &'static str {
         if self.year >= 2025 { "tester1" } else { "raft" }
     }
 
     /// Returns why a lab can't be tested, if it can't.
-    pub fn obstacle(&self, lab: Lab) -> Option<String> {
+    pub(crate) fn obstacle(&self, lab: Lab) -> Option<String> {
         if self.year >= 2025 && lab != Lab::Raft {
             return Some("of the labs since 2025, golab tests only Raft".to_string());
         }
@@ -126,7 +126,7 @@ impl Course {
     }
 
     /// Returns why Raft's snapshots can't be tested, if they can't.
-    pub fn obstacle_to_snapshots(&self) -> Option<&'static str> {
+    pub(crate) fn obstacle_to_snapshots(&self) -> Option<&'static str> {
         if self.year == 2020 {
             return Some("the course of 2020 has no tests of Raft's snapshots");
         }
@@ -137,7 +137,7 @@ impl Course {
 }
 
 /// Returns the files of the package in a folder.
-pub fn files_in(files: &BTreeMap<PathBuf, File>, folder: impl AsRef<Path>) -> Vec<&File> {
+pub(crate) fn files_in(files: &BTreeMap<PathBuf, File>, folder: impl AsRef<Path>) -> Vec<&File> {
     files.iter().filter(|(path, _)| path.starts_with(&folder)).map(|(_, file)| file).collect()
 }
 

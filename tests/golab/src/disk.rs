@@ -7,7 +7,7 @@ use labgob::Bytes;
 use labrpc::Persister;
 
 /// Saves the state, and the snapshot if there is a new one.
-pub fn save(disk: &mut dyn Persister, state: &[u8], snapshot: Option<&[u8]>) {
+pub(crate) fn save(disk: &mut dyn Persister, state: &[u8], snapshot: Option<&[u8]>) {
     let Some(snapshot) = snapshot.filter(|it| *it != disk.snapshot()) else {
         return disk.save_state(state);
     };
@@ -16,7 +16,7 @@ pub fn save(disk: &mut dyn Persister, state: &[u8], snapshot: Option<&[u8]>) {
 }
 
 /// Completes a save that has begun.
-pub fn recover(disk: &mut dyn Persister) {
+pub(crate) fn recover(disk: &mut dyn Persister) {
     let log = disk.log();
     if log.is_empty() {
         return;

@@ -4,11 +4,11 @@
 use std::ops::RangeInclusive;
 
 /// The minor versions of Go 1 on which the edits are tested.
-pub const GO_VERSIONS: RangeInclusive<u32> = 24..=26;
+pub(crate) const GO_VERSIONS: RangeInclusive<u32> = 24..=26;
 
 /// A change at a text that must occur exactly once in its file.
 #[derive(Clone, Copy)]
-pub enum Edit {
+pub(crate) enum Edit {
     /// Adds the second text after the first, on the same line.
     Append(&'static str, &'static str),
     Replace(&'static str, &'static str),
@@ -19,7 +19,7 @@ use Edit::{Append, Replace};
 const POINT: &str = " GolabPoint(sys.GetCallerPC());";
 
 /// The files that are added, by their paths in Go's sources.
-pub const ADDED: [(&str, &str); 5] = [
+pub(crate) const ADDED: [(&str, &str); 5] = [
     // Files start in the order of their names, and `rand.go` sets the reader that this replaces.
     ("crypto/rand/with_golab.go", include_str!("../go/added/rand.go")),
     ("syscall/golab_linux.go", include_str!("../go/added/syscall.go")),
@@ -29,7 +29,7 @@ pub const ADDED: [(&str, &str); 5] = [
 ];
 
 /// The files that are changed. No edit adds a line, so stacks have the right line numbers.
-pub const EDITED: [(&str, &[Edit]); 10] = [
+pub(crate) const EDITED: [(&str, &[Edit]); 10] = [
     (
         "runtime/proc.go",
         &[
@@ -109,7 +109,7 @@ pub const EDITED: [(&str, &[Edit]); 10] = [
 
 impl Edit {
     /// Returns the changed source, or else the text that doesn't occur exactly once.
-    pub fn apply(self, source: &str) -> Result<String, &'static str> {
+    pub(crate) fn apply(self, source: &str) -> Result<String, &'static str> {
         let (old, new) = match self {
             Append(old, added) => (old, format!("{old}{added}")),
             Replace(old, new) => (old, new.to_string()),

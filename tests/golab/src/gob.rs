@@ -33,7 +33,7 @@ struct Reader<'a> {
 }
 
 /// Formats a value almost as Go's `%+v` does. Returns `None` if the bytes aren't one value.
-pub fn show(bytes: &[u8]) -> Option<String> {
+pub(crate) fn show(bytes: &[u8]) -> Option<String> {
     let mut reader = Reader { rest: bytes, types: BTreeMap::new() };
     let _length = reader.uint()?;
     let id = reader.types_and_id()?;
@@ -43,7 +43,7 @@ pub fn show(bytes: &[u8]) -> Option<String> {
 
 /// Returns the `int`s and `string`s that are in an `interface{}` anywhere in the bytes, from the
 /// last to the first.
-pub fn commands_from_end(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+pub(crate) fn commands_from_end(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     (0..bytes.len()).rev().filter_map(|at| {
         let (id, rest) = match &bytes[at..] {
             [3, b'i', b'n', b't', 4, rest @ ..] => (INT, rest),

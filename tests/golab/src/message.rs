@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 #[derive(Clone, Serialize, Deserialize)]
-pub enum Message {
+pub(crate) enum Message {
     Request {
         call: u64,
         method: String,
@@ -25,7 +25,7 @@ pub enum Message {
 }
 
 impl Message {
-    pub fn call(&self) -> u64 {
+    pub(crate) fn call(&self) -> u64 {
         let (Self::Request { call, .. } | Self::Reply { call, .. } | Self::Failed { call }) = self;
         *call
     }

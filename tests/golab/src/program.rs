@@ -17,7 +17,7 @@ const INTERRUPTED: i32 = 130;
 static SOLUTION: OnceLock<Solution> = OnceLock::new();
 
 /// Returns the exit status.
-pub fn main() -> u8 {
+pub(crate) fn main() -> u8 {
     let mut console = Console {
         out: &mut BufWriter::new(io::stdout()),
         err: &mut io::stderr(),

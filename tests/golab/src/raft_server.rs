@@ -23,7 +23,7 @@ const APPLY_ORDER: &str = "apply order";
 /// `Start` may wait this long for a lock or a channel. Then the script goes on without its result.
 const START_TIME: Duration = Duration::from_secs(1);
 
-pub struct Server {
+pub(crate) struct Server {
     remote: Remote,
     /// The entries between two snapshots; 0 for no snapshots.
     every: u64,
@@ -41,7 +41,7 @@ pub struct Server {
 }
 
 impl Server {
-    pub fn boot(cx: &mut Cx<'_>, peers: &[NodeId], setup: &Setup) -> Self {
+    pub(crate) fn boot(cx: &mut Cx<'_>, peers: &[NodeId], setup: &Setup) -> Self {
         let every = match setup.applier {
             Applier::Plain => 0,
             Applier::Snapshots { every } => every,

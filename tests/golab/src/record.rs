@@ -9,45 +9,45 @@ const MAX_FIELD: usize = 256 << 20;
 
 /// An event for a node, or one of its answers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Record {
+pub(crate) struct Record {
     pub name: String,
     pub fields: Vec<Vec<u8>>,
 }
 
 impl Record {
-    pub fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         Self { name: name.to_string(), fields: Vec::new() }
     }
 
     #[must_use]
-    pub fn with(self, field: impl Display) -> Self {
+    pub(crate) fn with(self, field: impl Display) -> Self {
         self.with_bytes(format!("{field}"))
     }
 
     #[must_use]
-    pub fn with_bytes(mut self, field: impl Into<Vec<u8>>) -> Self {
+    pub(crate) fn with_bytes(mut self, field: impl Into<Vec<u8>>) -> Self {
         self.fields.push(field.into());
         self
     }
 
     /// Adds a field such as `3,4,5`.
     #[must_use]
-    pub fn with_list(self, items: impl IntoIterator<Item: ToString>) -> Self {
+    pub(crate) fn with_list(self, items: impl IntoIterator<Item: ToString>) -> Self {
         let items: Vec<String> = items.into_iter().map(|it| it.to_string()).collect();
         self.with(items.join(","))
     }
 
     /// Returns a field. The error is meant for the author of the program.
-    pub fn bytes(&self, at: usize) -> Result<&[u8], String> {
+    pub(crate) fn bytes(&self, at: usize) -> Result<&[u8], String> {
         let field = self.fields.get(at).map(Vec::as_slice);
         field.ok_or_else(|| format!("`{}` needs more than {} fields", self.name, self.fields.len()))
     }
 
-    pub fn parse<T: FromStr>(&self, at: usize) -> Result<T, String> {
+    pub(crate) fn parse<T: FromStr>(&self, at: usize) -> Result<T, String> {
         self.parse_word(at, &String::from_utf8_lossy(self.bytes(at)?))
     }
 
-    pub fn parse_list<T: FromStr>(&self, at: usize) -> Result<Vec<T>, String> {
+    pub(crate) fn parse_list<T: FromStr>(&self, at: usize) -> Result<Vec<T>, String> {
         let text = String::from_utf8_lossy(self.bytes(at)?);
         text.split_terminator(',').map(|word| self.parse_word(at, word)).collect()
     }
@@ -58,7 +58,7 @@ impl Record {
     }
 
     /// Encodes an event, whose first field is the time.
-    pub fn write(&self, time: u64, out: &mut Vec<u8>) {
+    pub(crate) fn write(&self, time: u64, out: &mut Vec<u8>) {
         let _ = write!(out, "{} {time}", self.name);
         for field in &self.fields {
             if is_word(field) {
@@ -74,7 +74,7 @@ impl Record {
         }
     }
 
-    pub fn read(input: &mut impl BufRead) -> io::Result<Self> {
+    pub(crate) fn read(input: &mut impl BufRead) -> io::Result<Self> {
         let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
         let mut line = Vec::with_capacity(64);
         input.take(MAX_LINE).read_until(b'\n', &mut line)?;

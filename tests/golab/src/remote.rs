@@ -16,13 +16,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-pub type Cx<'a> = Context<'a, Message>;
+pub(crate) type Cx<'a> = Context<'a, Message>;
 
 /// The version of the protocol.
 const VERSION: u32 = 1;
 
 /// The clocks of all nodes begin near the start of 2026. In nanoseconds since 1970.
-pub const EPOCH: u64 = 1_767_225_600_000_000_000;
+pub(crate) const EPOCH: u64 = 1_767_225_600_000_000_000;
 
 /// Timers fire at most once in this time, as Go's do on an idle Linux.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
@@ -46,7 +46,7 @@ struct Incoming {
     method: String,
 }
 
-pub struct Remote {
+pub(crate) struct Remote {
     pub run: Rc<Run>,
     /// `None` after a failure.
     child: Option<Rc<RefCell<Child>>>,
@@ -68,7 +68,7 @@ pub struct Remote {
 }
 
 /// The fields of the event `boot`.
-pub struct Boot<'a> {
+pub(crate) struct Boot<'a> {
     pub role: &'a str,
     pub peers: &'a [NodeId],
     /// The entries between two snapshots of a Raft, or the `maxraftstate` of a service.
@@ -79,7 +79,7 @@ pub struct Boot<'a> {
 
 impl Remote {
     /// Starts the process. Returns the answers that only the role understands.
-    pub fn boot(cx: &mut Cx<'_>, boot: Boot<'_>) -> (Self, Vec<Record>) {
+    pub(crate) fn boot(cx: &mut Cx<'_>, boot: Boot<'_>) -> (Self, Vec<Record>) {
         let (run, seed) = (Run::current(), cx.rng.next_u64());
         let number = run.processes.replace(run.processes.get() + 1);
         // Solutions make seeds and IDs from the time, so no two clocks show the same microsecond.
@@ -121,7 +121,7 @@ impl Remote {
     }
 
     /// Sends an event. Returns the answers that only the role understands.
-    pub fn step(&mut self, cx: &mut Cx<'_>, event: &Record) -> Vec<Record> {
+    pub(crate) fn step(&mut self, cx: &mut Cx<'_>, event: &Record) -> Vec<Record> {
         self.try_step(cx, event).unwrap_or_else(|failure| {
             self.fail(cx.me, failure);
             Vec::new()
@@ -140,7 +140,7 @@ impl Remote {
     }
 
     /// Ends the process and the run. It puts the node's name before the facts.
-    pub fn fail(&mut self, me: NodeId, failure: Failure) {
+    pub(crate) fn fail(&mut self, me: NodeId, failure: Failure) {
         self.run.fail(Failure { facts: format!("{me} {}", failure.facts), ..failure });
         self.run.children.borrow_mut().remove(&me);
         self.end_process();
@@ -240,7 +240,12 @@ impl Remote {
         Ok(())
     }
 
-    pub fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) -> Vec<Record> {
+    pub(crate) fn on_message(
+        &mut self,
+        cx: &mut Cx<'_>,
+        from: NodeId,
+        message: Message,
+    ) -> Vec<Record> {
         let event = match message {
             Message::Request { call, method, arguments } => {
                 let is_first = self.run.spent_calls.borrow_mut().insert(call);
@@ -279,7 +284,7 @@ impl Remote {
         Some((*call, outgoing.deadline?))
     }
 
-    pub fn on_wakeup(&mut self, cx: &mut Cx<'_>) -> Vec<Record> {
+    pub(crate) fn on_wakeup(&mut self, cx: &mut Cx<'_>) -> Vec<Record> {
         let mut answers = Vec::new();
         while let Some((call, _)) = self.next_deadline().filter(|(_, at)| *at <= cx.now) {
             answers.extend(self.fail_call(cx, call));
@@ -290,13 +295,17 @@ impl Remote {
         answers
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.timer.into_iter().chain(self.next_deadline().map(|(_, at)| at)).min()
     }
 
     /// Sets the process's clock forward to its next timer, and lets that fire. Returns `None` if
     /// that is further off than `budget`, from which it subtracts the time.
-    pub fn skip_to_timer(&mut self, cx: &mut Cx<'_>, budget: &mut Duration) -> Option<Vec<Record>> {
+    pub(crate) fn skip_to_timer(
+        &mut self,
+        cx: &mut Cx<'_>,
+        budget: &mut Duration,
+    ) -> Option<Vec<Record>> {
         let wait = self.timer?.since(cx.now);
         *budget = budget.checked_sub(wait)?;
         self.origin += wait.as_nanos() as u64;

@@ -22,7 +22,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// The settings of one scenario with one seed, and what its runs have cost.
-pub struct Trial {
+pub(crate) struct Trial {
     pub program: &'static Program,
     /// The working folder of all processes.
     pub scratch: TempDir,
@@ -41,7 +41,7 @@ pub struct Trial {
 }
 
 /// A simulation. An adversary makes many in one trial.
-pub struct Run {
+pub(crate) struct Run {
     pub trial: Rc<Trial>,
     pub is_traced: bool,
     pub commands: RefCell<Commands>,
@@ -64,7 +64,7 @@ thread_local! {
 
 impl Trial {
     /// Calls `run`, whose simulations get these settings.
-    pub fn during<T>(self: &Rc<Self>, run: impl FnOnce() -> T) -> T {
+    pub(crate) fn during<T>(self: &Rc<Self>, run: impl FnOnce() -> T) -> T {
         #[cfg(target_os = "linux")]
         let _core = crate::affinity::Core::take();
         TRIAL.set(Some(Rc::clone(self)));
@@ -76,17 +76,17 @@ impl Trial {
 }
 
 impl Run {
-    pub fn current() -> Rc<Self> {
+    pub(crate) fn current() -> Rc<Self> {
         RUN.with_borrow(Clone::clone).expect("nodes start only in a simulation")
     }
 
     /// Ends the run after the current step.
-    pub fn fail(&self, failure: Failure) {
+    pub(crate) fn fail(&self, failure: Failure) {
         self.failure.borrow_mut().get_or_insert(failure);
     }
 }
 
-pub fn foreign() -> Foreign {
+pub(crate) fn foreign() -> Foreign {
     Foreign { codec: AnyMessage::codec::<Message>(), prepare }
 }
 

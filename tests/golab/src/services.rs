@@ -18,17 +18,17 @@ use labrpc::{Instant, NodeId, Process};
 const CLERKS_PER_PROCESS: u64 = 17;
 
 /// Selects the Go solution of the current trial.
-pub struct GoLab;
+pub(crate) struct GoLab;
 
 /// A server, or a clerk of a key/value store.
-pub struct Service {
+pub(crate) struct Service {
     remote: Remote,
     /// The result of the clerk's latest operation.
     result: Option<String>,
 }
 
 /// Starts a node of a service. `rest` has the fields that only this role has.
-pub fn boot(
+pub(crate) fn boot(
     cx: &mut Cx<'_>,
     role: &str,
     peers: &[NodeId],

@@ -17,20 +17,20 @@ use tempfile::TempDir;
 /// different numbers.
 const GODEBUG: &str = "adaptivestackstart=0,asyncpreemptoff=1,randautoseed=1,randseednop=1";
 
-pub enum Source {
+pub(crate) enum Source {
     Go(Course),
     /// The command of a Raft in any language.
     Command(Vec<String>),
 }
 
-pub struct Solution {
+pub(crate) struct Solution {
     pub source: Source,
     /// A folder for the programs, and for the working folders of their processes.
     pub scratch: PathBuf,
     programs: [OnceLock<Result<Program, String>>; Lab::ALL.len()],
 }
 
-pub struct Program {
+pub(crate) struct Program {
     path: PathBuf,
     arguments: Vec<PathBuf>,
     /// `None` unless the solution is in Go.
@@ -41,7 +41,7 @@ pub struct Program {
 
 /// How the goroutines of a process are interrupted. By default, they only yield to each other.
 #[derive(Clone, Copy, Default)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     /// One lock or channel operation in this many parks its goroutine briefly; 0 for none.
     pub park_one_in: u32,
     /// Whether a goroutine without a lock may be parked for as long as an election takes.
@@ -49,12 +49,12 @@ pub struct Schedule {
 }
 
 impl Solution {
-    pub fn new(source: Source, scratch: &Path) -> Self {
+    pub(crate) fn new(source: Source, scratch: &Path) -> Self {
         Self { source, scratch: scratch.to_path_buf(), programs: Default::default() }
     }
 
     /// Returns the program of a lab. The first call compiles it.
-    pub fn program(&self, lab: Lab) -> Result<&Program, String> {
+    pub(crate) fn program(&self, lab: Lab) -> Result<&Program, String> {
         let program = self.programs[lab as usize].get_or_init(|| match &self.source {
             Source::Go(course) => {
                 let path = compile(course, lab, &self.scratch)?;
@@ -89,17 +89,17 @@ impl Solution {
 }
 
 impl Program {
-    pub fn is_go(&self) -> bool {
+    pub(crate) fn is_go(&self) -> bool {
         self.course.is_some()
     }
 
     /// Returns the folder of the code that stacks show.
-    pub fn sources(&self) -> &Path {
+    pub(crate) fn sources(&self) -> &Path {
         self.course.as_ref().map_or(&self.path, |it| &it.sources)
     }
 
     /// Starts a process whose clock shows `time`.
-    pub fn start(
+    pub(crate) fn start(
         &self,
         folder: &Path,
         seed: u64,
@@ -152,7 +152,7 @@ impl Program {
 
     /// Creates a working folder in `parent`. It has the folders of the lab's package, without their
     /// files, because `go test` would run there and a solution may log into one.
-    pub fn working_folder(&self, lab: Lab, parent: &Path) -> Result<TempDir, String> {
+    pub(crate) fn working_folder(&self, lab: Lab, parent: &Path) -> Result<TempDir, String> {
         let folder = tempfile::tempdir_in(parent);
         let folder = folder.map_err(|it| format!("cannot create a temporary folder: {it}"))?;
         if let Some(course) = &self.course {

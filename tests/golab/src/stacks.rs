@@ -23,7 +23,7 @@ fn state_in(line: &str) -> Option<&str> {
 }
 
 /// Returns what was printed before the first stack.
-pub fn before_stacks(printed: &str) -> &str {
+pub(crate) fn before_stacks(printed: &str) -> &str {
     let lines = printed.split_inclusive('\n').take_while(|it| state_in(it.trim_end()).is_none());
     &printed[..lines.map(str::len).sum()]
 }
@@ -65,7 +65,7 @@ fn indented(calls: &[String]) -> String {
 }
 
 /// Returns the message and the calls of a panic or a fatal error, if there was one.
-pub fn panic(printed: &str, sources: &Path) -> Option<String> {
+pub(crate) fn panic(printed: &str, sources: &Path) -> Option<String> {
     let before = Some(before_stacks(printed)).filter(|it| it.len() < printed.len())?;
     let start =
         ["panic: ", "fatal error: "].iter().find_map(|it| Some(before.rfind(it)? + it.len()))?;
@@ -76,7 +76,7 @@ pub fn panic(printed: &str, sources: &Path) -> Option<String> {
 }
 
 /// Returns the calls of the goroutine that runs, without the innermost line, which changes.
-pub fn running(printed: &str, sources: &Path) -> String {
+pub(crate) fn running(printed: &str, sources: &Path) -> String {
     let mut all = goroutines(printed, sources);
     all.retain(|it| it.state == "running" && !it.calls.is_empty());
     let Some(Goroutine { calls, .. }) = all.first_mut() else { return String::new() };
@@ -87,7 +87,7 @@ pub fn running(printed: &str, sources: &Path) -> String {
 }
 
 /// Returns a line for each place at which goroutines wait. Those that hint at a deadlock are first.
-pub fn waiting(printed: &str, sources: &Path) -> Vec<String> {
+pub(crate) fn waiting(printed: &str, sources: &Path) -> Vec<String> {
     let mut places: BTreeMap<(bool, String), usize> = BTreeMap::new();
     for Goroutine { state, calls } in goroutines(printed, sources) {
         if let Some(call) = calls.first() {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 /// What a file declares and uses.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct File {
+pub(crate) struct File {
     /// The text to which offsets refer.
     #[serde(skip)]
     pub source: String,
@@ -30,7 +30,7 @@ pub struct File {
 }
 
 #[derive(Clone, Debug, Deserialize)]
-pub struct Method {
+pub(crate) struct Method {
     /// The receiver's type, without a `*`.
     pub receiver: String,
     pub name: String,
@@ -42,7 +42,7 @@ pub struct Method {
 }
 
 #[derive(Clone, Debug, Deserialize)]
-pub struct Type {
+pub(crate) struct Type {
     /// `gob` or `labgob`.
     pub codec: String,
     /// Such as `Op` or `map[string][]Op`.
@@ -53,7 +53,7 @@ pub struct Type {
 
 impl File {
     /// Adds a statement to the chosen methods. All lines keep their numbers.
-    pub fn with_first_statement(
+    pub(crate) fn with_first_statement(
         &self,
         is_chosen: impl Fn(&Method) -> bool,
         statement: &str,
@@ -68,7 +68,7 @@ impl File {
 
 /// Parses the files of each folder in `sources`, except tests. Their paths begin with the folder's
 /// name.
-pub fn parse(sources: &Path, scratch: &Path) -> Result<BTreeMap<PathBuf, File>, String> {
+pub(crate) fn parse(sources: &Path, scratch: &Path) -> Result<BTreeMap<PathBuf, File>, String> {
     Toolchain::find(sources)?;
     let mut texts = BTreeMap::new();
     for folder in fs::read_dir(sources).into_iter().flatten().flatten() {
@@ -100,7 +100,7 @@ pub fn parse(sources: &Path, scratch: &Path) -> Result<BTreeMap<PathBuf, File>, 
 }
 
 /// Returns the files in a folder that Go doesn't ignore, in alphabetical order.
-pub fn go_files(folder: &Path) -> Vec<PathBuf> {
+pub(crate) fn go_files(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     files.retain(|file| file.extension().is_some_and(|it| it == "go"));
@@ -112,11 +112,11 @@ pub fn go_files(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Reads a file. Comments may be in any encoding.
-pub fn read_source(file: &Path) -> Result<String, String> {
+pub(crate) fn read_source(file: &Path) -> Result<String, String> {
     let bytes = fs::read(file).map_err(|it| format!("cannot read {}: {it}", file.display()))?;
     Ok(String::from_utf8_lossy(&bytes).replace("\r\n", "\n"))
 }
 
-pub fn write(file: &Path, text: &str) -> Result<(), String> {
+pub(crate) fn write(file: &Path, text: &str) -> Result<(), String> {
     fs::write(file, text).map_err(|it| format!("cannot write {}: {it}", file.display()))
 }

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// An installation of Go that isn't too old.
-pub struct Toolchain {
+pub(crate) struct Toolchain {
     pub root: PathBuf,
     version: String,
 }
 
 impl Toolchain {
-    pub fn find(folder: &Path) -> Result<Self, String> {
+    pub(crate) fn find(folder: &Path) -> Result<Self, String> {
         let text = printed_by(go(folder).args(["env", "GOROOT", "GOVERSION"]), "`go env`")?;
         let (root, version) = text.split_once('\n').unwrap_or_default();
         let toolchain = Self { root: root.into(), version: version.trim().to_string() };
@@ -24,12 +24,12 @@ impl Toolchain {
         Ok(toolchain)
     }
 
-    pub fn unsupported(&self, why: &str) -> String {
+    pub(crate) fn unsupported(&self, why: &str) -> String {
         format!("{} {why}; install {}", self.version, supported_versions())
     }
 }
 
-pub fn go(folder: &Path) -> Command {
+pub(crate) fn go(folder: &Path) -> Command {
     let mut go = Command::new("go");
     go.current_dir(folder).env("PWD", folder);
     // An overlay can't change a toolchain that Go has downloaded.
@@ -37,7 +37,7 @@ pub fn go(folder: &Path) -> Command {
     go
 }
 
-pub fn run(go: &mut Command) -> Result<Output, String> {
+pub(crate) fn run(go: &mut Command) -> Result<Output, String> {
     go.output().map_err(|error| match error.kind() {
         ErrorKind::NotFound => format!("`go` is not on the PATH; install {}", supported_versions()),
         _ => format!("cannot start `go`: {error}"),
@@ -45,7 +45,7 @@ pub fn run(go: &mut Command) -> Result<Output, String> {
 }
 
 /// Returns the standard output of a command that must succeed. An error calls it `name`.
-pub fn printed_by(go: &mut Command, name: &str) -> Result<String, String> {
+pub(crate) fn printed_by(go: &mut Command, name: &str) -> Result<String, String> {
     let output = run(go)?;
     if !output.status.success() {
         return Err(format!("{name} failed: {}", String::from_utf8_lossy(&output.stderr).trim()));

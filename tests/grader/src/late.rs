@@ -8,7 +8,7 @@ const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 
 /// How late a submission is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Late {
+pub(crate) enum Late {
     /// It is on time, or its time is unknown.
     #[default]
     No,
@@ -24,7 +24,7 @@ impl Late {
     }
 
     /// Returns the number of days that the penalty counts.
-    pub fn days(self) -> u64 {
+    pub(crate) fn days(self) -> u64 {
         match self {
             Self::No => 0,
             Self::Marked => 1,
@@ -33,7 +33,7 @@ impl Late {
     }
 
     /// Reads the column `Status` of Moodle's worksheet: `Submitted - 1 day 2 hours late - Graded`.
-    pub fn of_moodle(status: &str) -> Self {
+    pub(crate) fn of_moodle(status: &str) -> Self {
         let status = status.to_lowercase().replace(char::is_whitespace, " ").replace('–', "-");
         let is_delay =
             |it: &&str| [" late", " spät", " später"].iter().any(|end| it.ends_with(end));
@@ -66,12 +66,12 @@ impl fmt::Display for Late {
 
 /// A date and a time of day, in the time zone of the platform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LocalTime(PrimitiveDateTime);
+pub(crate) struct LocalTime(PrimitiveDateTime);
 
 impl LocalTime {
     /// Parses `2026-01-31 23:59:00` or `2026-01-31-23-59-00`. A time without seconds is the end of
     /// that minute, and a date without a time is the end of that day.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         Self::of_fields(&text.trim().split(['-', ' ', 'T', ':']).collect::<Vec<_>>())
             .ok_or_else(|| format!("`{text}` isn't a date and time such as `2026-01-31 23:59`"))
     }
@@ -94,7 +94,7 @@ impl LocalTime {
     }
 
     /// Returns how late a submission at this time is.
-    pub fn after(self, deadline: Self) -> Late {
+    pub(crate) fn after(self, deadline: Self) -> Late {
         let seconds = u64::try_from((self.0 - deadline.0).whole_seconds()).unwrap_or(0);
         Late::of_days(seconds.div_ceil(SECONDS_PER_DAY))
     }
@@ -109,7 +109,7 @@ impl fmt::Display for LocalTime {
 
 /// Parses the file of `--late-days`: a student and a number of days in each row. `names` has the
 /// accepted names of each submission. Returns the listed lateness of each submission.
-pub fn parse_list(text: &str, names: &[Vec<String>]) -> Result<Vec<Option<Late>>, String> {
+pub(crate) fn parse_list(text: &str, names: &[Vec<String>]) -> Result<Vec<Option<Late>>, String> {
     let mut listed = vec![None; names.len()];
     let mut rows = rows_of_list(text);
     let layout = Layout::take_header(&mut rows)?;

@@ -23,7 +23,7 @@ type Files = BTreeMap<String, String>;
 
 /// The folder of `--sources`.
 #[derive(Debug)]
-pub struct OwnSources {
+pub(crate) struct OwnSources {
     folder: PathBuf,
     parts: Parts,
     /// The sources of the skeletons, as the course hands them out.
@@ -37,7 +37,7 @@ pub struct OwnSources {
 impl OwnSources {
     /// Creates the folder, or removes the sources of an earlier run. `root` is this repository, and
     /// `given` are the solutions that the hand-out has.
-    pub fn create(
+    pub(crate) fn create(
         folder: &Path,
         root: &Path,
         given: &[&str],
@@ -55,7 +55,7 @@ impl OwnSources {
     }
 
     /// Writes the files of the graded labs that differ from the skeleton in more than comments.
-    pub fn add(&mut self, name: &str, submission: &AnySubmission) -> io::Result<()> {
+    pub(crate) fn add(&mut self, name: &str, submission: &AnySubmission) -> io::Result<()> {
         let mut files = Files::new();
         for it in &submission.crates {
             if it.is_skeleton || !self.parts.include_any(it.lab) {
@@ -73,7 +73,7 @@ impl OwnSources {
     }
 
     /// Writes the skeletons of the labs that were added.
-    pub fn finish(self) -> io::Result<()> {
+    pub(crate) fn finish(self) -> io::Result<()> {
         let files: Files = self.labs.iter().flat_map(|it| self.skeletons[it].clone()).collect();
         self.write("skeleton", "skeleton.rs", &files)
     }

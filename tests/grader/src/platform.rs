@@ -1,8 +1,8 @@
 //! Moodle, Canvas and Blackboard: the names in their exports, and the files that they take back.
 
 mod columns;
-pub mod feedback;
-pub mod sheet;
+pub(crate) mod feedback;
+pub(crate) mod sheet;
 #[cfg(test)]
 mod tests;
 
@@ -12,7 +12,7 @@ use std::fmt;
 
 /// A learning platform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Platform {
+pub(crate) enum Platform {
     Moodle,
     Canvas,
     Blackboard,
@@ -26,7 +26,7 @@ impl fmt::Display for Platform {
 
 /// What the name of a file in an export says about the submission.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub(crate) enum Origin {
     Moodle {
         /// The number of the participant.
         id: String,
@@ -46,7 +46,7 @@ pub enum Origin {
 }
 
 impl Origin {
-    pub fn platform(&self) -> Platform {
+    pub(crate) fn platform(&self) -> Platform {
         match self {
             Self::Moodle { .. } => Platform::Moodle,
             Self::Canvas { .. } => Platform::Canvas,
@@ -55,7 +55,7 @@ impl Origin {
     }
 
     /// Returns the time of an attempt in Blackboard.
-    pub fn attempt(&self) -> Option<LocalTime> {
+    pub(crate) fn attempt(&self) -> Option<LocalTime> {
         match self {
             Self::Blackboard { attempt, .. } => *attempt,
             _ => None,
@@ -63,14 +63,14 @@ impl Origin {
     }
 
     /// Whether this is a submission in Canvas's anonymous grading.
-    pub fn is_anonymous(&self) -> bool {
+    pub(crate) fn is_anonymous(&self) -> bool {
         matches!(self, Self::Canvas { id, .. } if !is_digits(id))
     }
 }
 
 /// A file or a folder of an export.
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// The name of the submission.
     pub student: String,
     /// The name that the student has given the file.
@@ -82,7 +82,7 @@ pub struct Entry {
 
 impl Entry {
     /// Parses a name of this platform.
-    pub fn of(platform: Platform, name: &str) -> Option<Self> {
+    pub(crate) fn of(platform: Platform, name: &str) -> Option<Self> {
         match platform {
             Platform::Moodle => Self::of_moodle(name),
             Platform::Canvas => Self::of_canvas(name),
@@ -91,7 +91,7 @@ impl Entry {
     }
 
     /// Parses `Ann Lee_4711_assignsubmission_file_lab2.zip`, or the name of such a folder.
-    pub fn of_moodle(name: &str) -> Option<Self> {
+    pub(crate) fn of_moodle(name: &str) -> Option<Self> {
         let (student, rest) = name.split_once("_assignsubmission_")?;
         let id = student.rsplit('_').next().unwrap_or_default().to_string();
         let own = rest.split_once('_').map_or("", |it| it.1);
@@ -100,7 +100,7 @@ impl Entry {
     }
 
     /// Parses `Lab 2_alee_attempt_2026-01-31-23-59-00_lab2.zip`, and the `.txt` beside it.
-    pub fn of_blackboard(name: &str) -> Option<Self> {
+    pub(crate) fn of_blackboard(name: &str) -> Option<Self> {
         let (student, rest) = name.split_once("_attempt_")?;
         let own = rest.split_once('_').map_or(rest, |it| it.1);
         let attempt = LocalTime::parse(rest.split(['_', '.']).next()?).ok();
@@ -111,7 +111,7 @@ impl Entry {
 
     /// Parses `leeann_LATE_4711_815_lib-1.rs`, `leeann_4711_link.html`, and in anonymous grading
     /// `LATE_anon_a1B2c_815_lab2.zip`.
-    pub fn of_canvas(name: &str) -> Option<Self> {
+    pub(crate) fn of_canvas(name: &str) -> Option<Self> {
         let words: Vec<&str> = name.split('_').collect();
         let id_at = match words[..] {
             ["anon", id, ..] if id != "LATE" => 1,
@@ -142,7 +142,7 @@ impl Entry {
 
 /// Returns the possible usernames in Blackboard's `ASSIGNMENT_USERNAME`, longest first. Both parts
 /// can contain `_`, but all names of the class begin with the assignment.
-pub fn usernames<'a>(name: &'a str, class: &[&str]) -> Vec<&'a str> {
+pub(crate) fn usernames<'a>(name: &'a str, class: &[&str]) -> Vec<&'a str> {
     let mut usernames = Vec::new();
     for (at, _) in name.match_indices('_') {
         let (assignment, username) = name.split_at(at + 1);

@@ -8,13 +8,13 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
 /// Creates or replaces a file, with the mode 600.
-pub fn write(path: &Path, bytes: impl AsRef<[u8]>) -> io::Result<()> {
+pub(crate) fn write(path: &Path, bytes: impl AsRef<[u8]>) -> io::Result<()> {
     labrpc::private_file::create(path)?.write_all(bytes.as_ref())
 }
 
 /// Gives a folder of the grader's own the mode 700, also if it has files of an earlier version.
 /// Creates it, and its parents, if necessary.
-pub fn claim_folder(path: &Path) -> io::Result<()> {
+pub(crate) fn claim_folder(path: &Path) -> io::Result<()> {
     create_folder(path)?;
     #[cfg(unix)]
     std::fs::set_permissions(path, PermissionsExt::from_mode(0o700))?;
@@ -22,7 +22,7 @@ pub fn claim_folder(path: &Path) -> io::Result<()> {
 }
 
 /// Creates a folder and its parents, with the mode 700. Leaves existing folders as they are.
-pub fn create_folder(path: &Path) -> io::Result<()> {
+pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     builder.mode(0o700);

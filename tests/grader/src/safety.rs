@@ -10,20 +10,20 @@ use std::collections::BTreeSet;
 
 /// A run that has violated a safety property. It reveals no hidden seed.
 #[derive(Clone, Debug, Serialize)]
-pub struct Violation {
+pub(crate) struct Violation {
     pub property: String,
     pub scenario: String,
     pub seed: SeedName,
 }
 
 /// Whether this is the name of a safety property.
-pub fn is_property(name: &str) -> bool {
+pub(crate) fn is_property(name: &str) -> bool {
     FailureKind::of(name) == FailureKind::Unsafe
 }
 
 /// Returns the violations in a lab, those that a student can replay first. The grade must still
 /// have the details of hidden seeds.
-pub fn violations(lab: &AnyLabGrade) -> Vec<Violation> {
+pub(crate) fn violations(lab: &AnyLabGrade) -> Vec<Violation> {
     let mut found = Vec::new();
     for scenario in &lab.scenarios {
         for failure in &scenario.failures {
@@ -39,7 +39,7 @@ pub fn violations(lab: &AnyLabGrade) -> Vec<Violation> {
 }
 
 /// Returns the safety properties that any run has violated, on a public or a hidden seed.
-pub fn violated(grade: &AnyGrade) -> Vec<String> {
+pub(crate) fn violated(grade: &AnyGrade) -> Vec<String> {
     let all = grade.labs.iter().flat_map(violations);
     all.map(|it| it.property).collect::<BTreeSet<_>>().into_iter().collect()
 }

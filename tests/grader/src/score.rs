@@ -9,11 +9,11 @@ use handout::SafetyCap;
 use std::collections::BTreeMap;
 
 /// 100%, in hundredths of a percent.
-pub const ALL: u64 = 10_000;
+pub(crate) const ALL: u64 = 10_000;
 
 /// How a teacher turns grades into final points. The default applies only the safety cap.
 #[derive(Clone, Debug)]
-pub struct Scoring {
+pub(crate) struct Scoring {
     /// The scenarios that all students have to pass, without results. If there are none, each
     /// submission is measured against its own labs.
     pub assignment: Vec<AnyLabGrade>,
@@ -58,7 +58,7 @@ fn scale_down(credits: &[u64], limit: u64) -> Vec<u64> {
 
 /// When a submission was handed in.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct HandIn {
+pub(crate) struct HandIn {
     pub late: Late,
     /// The time of the graded attempt in Blackboard.
     pub attempt: Option<LocalTime>,
@@ -66,7 +66,7 @@ pub struct HandIn {
 
 /// The points of one part, all in hundredths.
 #[derive(Clone, Debug)]
-pub struct PartScore {
+pub(crate) struct PartScore {
     pub part: String,
     /// The points reached, after the weight and the cap.
     pub credit: u64,
@@ -84,7 +84,7 @@ impl PartScore {
 
 /// The cap on a lab that has violated safety. All points are weighted, and in hundredths.
 #[derive(Clone, Debug)]
-pub struct LabCap {
+pub(crate) struct LabCap {
     pub lab: AnyLab,
     pub violation: Violation,
     percent: u64,
@@ -115,7 +115,7 @@ impl LabCap {
     }
 
     /// Returns the cap and its reason, for the student.
-    pub fn explanation(&self) -> String {
+    pub(crate) fn explanation(&self) -> String {
         let Violation { property, scenario, seed } = &self.violation;
         let effect = match self.deducted {
             0 => "It isn't above this cap".to_string(),
@@ -135,7 +135,7 @@ impl LabCap {
 
 /// The final points of a submission.
 #[derive(Clone, Debug)]
-pub struct Score {
+pub(crate) struct Score {
     pub parts: Vec<PartScore>,
     /// The course's safety cap in percent, and the labs that it applies to.
     pub safety_cap: Option<u64>,
@@ -147,7 +147,7 @@ pub struct Score {
 
 /// A submission with its grade and its final points.
 #[derive(Clone, Debug)]
-pub struct Scored {
+pub(crate) struct Scored {
     /// The name of the folder with its results.
     pub folder: String,
     pub grade: AnyGrade,
@@ -156,14 +156,14 @@ pub struct Scored {
 
 impl Scored {
     /// Returns a grade without weights and penalty, in a folder with the submission's name.
-    pub fn plain(grade: &AnyGrade) -> Self {
+    pub(crate) fn plain(grade: &AnyGrade) -> Self {
         Scoring::default().apply(&grade.submission, grade.clone(), HandIn::default())
     }
 }
 
 impl Scoring {
     /// Computes the final points. A grade without labs gets those of the assignment.
-    pub fn apply(&self, folder: &str, mut grade: AnyGrade, hand_in: HandIn) -> Scored {
+    pub(crate) fn apply(&self, folder: &str, mut grade: AnyGrade, hand_in: HandIn) -> Scored {
         if grade.labs.is_empty() {
             grade.labs.clone_from(&self.assignment);
         }
@@ -189,7 +189,7 @@ impl Scoring {
     }
 
     /// Returns the possible points of the assignment, in hundredths.
-    pub fn points(&self) -> u64 {
+    pub(crate) fn points(&self) -> u64 {
         self.parts_of(&self.assignment).iter().map(|it| it.points).sum()
     }
 
@@ -212,50 +212,50 @@ impl Score {
     }
 
     /// Returns the points that the safety cap takes, in hundredths.
-    pub fn above_caps(&self) -> u64 {
+    pub(crate) fn above_caps(&self) -> u64 {
         self.caps.iter().map(|it| it.deducted).sum()
     }
 
     /// Returns the points reached, in hundredths and rounded down.
-    pub fn credit(&self) -> u64 {
+    pub(crate) fn credit(&self) -> u64 {
         self.before_penalty() * (ALL - self.penalty) / ALL
     }
 
     /// Returns the possible points, in hundredths.
-    pub fn points(&self) -> u64 {
+    pub(crate) fn points(&self) -> u64 {
         self.parts.iter().map(|it| it.points).sum()
     }
 
     /// Applies the weight of a part to points of one of its scenarios.
-    pub fn weigh(&self, part: &str, hundredths: u64) -> u64 {
+    pub(crate) fn weigh(&self, part: &str, hundredths: u64) -> u64 {
         self.parts.iter().find(|it| it.part == part).map_or(hundredths, |it| it.weigh(hundredths))
     }
 
     /// Returns the points of each scenario of a lab, after the weights and the cap.
-    pub fn of_scenarios(&self, lab: &AnyLabGrade) -> Vec<u64> {
+    pub(crate) fn of_scenarios(&self, lab: &AnyLabGrade) -> Vec<u64> {
         let weighted = lab.scenarios.iter().map(|it| self.weigh(&it.part, it.uncapped_credit()));
         let cap = self.caps.iter().find(|it| it.lab == lab.lab);
         scale_down(&weighted.collect::<Vec<_>>(), cap.map_or(u64::MAX, |it| it.limit))
     }
 
     /// Whether a weight changes the points of a part.
-    pub fn is_weighted(&self) -> bool {
+    pub(crate) fn is_weighted(&self) -> bool {
         self.parts.iter().any(|it| it.points != it.raw_points)
     }
 
     /// Whether a weight, a cap or a penalty applies.
-    pub fn is_adjusted(&self) -> bool {
+    pub(crate) fn is_adjusted(&self) -> bool {
         self.is_weighted() || !self.caps.is_empty() || self.penalty > 0
     }
 
     /// Whether there is more to say than the points of the scenarios.
-    pub fn has_details(&self) -> bool {
+    pub(crate) fn has_details(&self) -> bool {
         let has_time = self.hand_in.late != Late::No || self.hand_in.attempt.is_some();
         self.is_adjusted() || self.safety_cap.is_some() || has_time
     }
 
     /// Lists the points of the parts: `2A 12.00 of 20, 2B 30.00 of 30`.
-    pub fn by_part(&self) -> String {
+    pub(crate) fn by_part(&self) -> String {
         let text = |it: &PartScore| {
             format!("{} {} of {}", it.part.to_uppercase(), points(it.credit), short(it.points))
         };
@@ -263,7 +263,7 @@ impl Score {
     }
 
     /// Returns sentences for the student about the caps, the attempt and the penalty.
-    pub fn about_deductions(&self) -> Vec<String> {
+    pub(crate) fn about_deductions(&self) -> Vec<String> {
         let mut sentences: Vec<String> = self.caps.iter().map(LabCap::explanation).collect();
         if let Some(time) = self.hand_in.attempt {
             sentences.push(format!("The attempt of {time} is graded."));
@@ -280,7 +280,7 @@ impl Score {
     }
 
     /// Returns sentences for the student about the weights and the deductions.
-    pub fn explanation(&self) -> Vec<String> {
+    pub(crate) fn explanation(&self) -> Vec<String> {
         let mut sentences = Vec::new();
         if self.is_weighted() {
             sentences.push(format!("With the course's weights: {}.", self.by_part()));

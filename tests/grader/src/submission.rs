@@ -59,7 +59,7 @@ pub(crate) struct Selection {
 
 impl Selection {
     /// Selects the labs with these parts, unless they are as a hand-out of the repository in `root` has them.
-    pub fn new(root: &Path, parts: Parts) -> Result<Self, String> {
+    pub(crate) fn new(root: &Path, parts: Parts) -> Result<Self, String> {
         let mut skeletons = BTreeSet::new();
         for lab in AnyLab::all() {
             for given in [&[][..], &["lab2"], &handout::solutions()] {
@@ -119,12 +119,12 @@ impl AnySubmission {
     /// If the submission can't be read, is too large, contains no lab or the same lab
     /// twice, or needs something that the grader doesn't support. The error is a list of lines for the
     /// student.
-    pub fn read(path: &Path) -> Result<Self, Vec<String>> {
+    pub(crate) fn read(path: &Path) -> Result<Self, Vec<String>> {
         Self::read_from(&Source::whole(path), &Selection::default())
     }
 
     /// Reads the selected labs, and those that they depend on.
-    pub fn read_from(source: &Source, selection: &Selection) -> Result<Self, Vec<String>> {
+    pub(crate) fn read_from(source: &Source, selection: &Selection) -> Result<Self, Vec<String>> {
         Self::of(source.name.clone(), &source.files().map_err(|why| vec![why])?, selection)
     }
 
@@ -194,7 +194,7 @@ impl AnySubmission {
     }
 
     /// Returns a hash of the contents, independent of the submission's name and format.
-    pub fn digest(&self) -> u64 {
+    pub(crate) fn digest(&self) -> u64 {
         let mut digest = Fingerprint::default();
         digest.word(self.crates.len() as u64);
         for it in &self.crates {

@@ -53,7 +53,7 @@ impl AnyGrader<'_> {
     ///
     /// # Errors
     /// If something fails that isn't the submission's fault.
-    pub fn grade(&self, folder: &Path) -> io::Result<AnyGrade> {
+    pub(crate) fn grade(&self, folder: &Path) -> io::Result<AnyGrade> {
         let mut grade = ungraded_submission(self.rules, &self.submission.name);
         grade.remarks.clone_from(&self.submission.remarks);
         let labs = self.submission.crates.iter().filter(|it| !it.is_skeleton).map(|it| it.lab);

@@ -7,11 +7,11 @@ use std::fs;
 use std::path::Path;
 
 /// The characters that can separate the cells of a row. A comma is often text, so it comes last.
-pub const SEPARATORS: [u8; 3] = *b"\t;,";
+pub(crate) const SEPARATORS: [u8; 3] = *b"\t;,";
 
 /// A row of a table.
 #[derive(Clone, Debug)]
-pub struct Row {
+pub(crate) struct Row {
     /// The line in which the row begins, from 1.
     pub line: usize,
     pub cells: Vec<String>,
@@ -19,13 +19,13 @@ pub struct Row {
 
 impl Row {
     /// Returns a cell without the spaces around it. A missing cell is empty.
-    pub fn cell(&self, column: usize) -> &str {
+    pub(crate) fn cell(&self, column: usize) -> &str {
         self.cells.get(column).map_or("", |it| it.trim())
     }
 }
 
 /// Reads a sheet and [decodes](decode) it. The error names the file.
-pub fn read(path: &Path) -> Result<String, String> {
+pub(crate) fn read(path: &Path) -> Result<String, String> {
     let name = path.display();
     let bytes = fs::read(path).map_err(|error| format!("can't use {name}: {error}"))?;
     let (text, encoding) = decode(&bytes).map_err(|why| format!("{name}: {why}"))?;
@@ -37,7 +37,7 @@ pub fn read(path: &Path) -> Result<String, String> {
 }
 
 /// Decodes a sheet, and returns its encoding too. Without a byte order mark, that is a guess.
-pub fn decode(bytes: &[u8]) -> Result<(String, &'static Encoding), String> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<(String, &'static Encoding), String> {
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
     detector.feed(bytes, true);
     // This domain favours Windows-1252. Without it, `Anaïs` would be taken for a Baltic name.
@@ -57,12 +57,12 @@ pub fn decode(bytes: &[u8]) -> Result<(String, &'static Encoding), String> {
 }
 
 /// Ends each line with `\n`.
-pub fn with_plain_line_ends(text: &str) -> String {
+pub(crate) fn with_plain_line_ends(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
 /// Splits a [decoded](decode) text into rows, and drops the empty ones.
-pub fn rows(text: &str, separator: u8) -> Vec<Row> {
+pub(crate) fn rows(text: &str, separator: u8) -> Vec<Row> {
     let mut reader = csv::ReaderBuilder::new();
     reader.delimiter(separator).has_headers(false).flexible(true);
     let mut rows = Vec::new();
@@ -80,7 +80,7 @@ pub fn rows(text: &str, separator: u8) -> Vec<Row> {
 }
 
 /// Whether a text has at least one digit, and nothing else.
-pub fn is_digits(text: &str) -> bool {
+pub(crate) fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit())
 }
 
@@ -88,7 +88,7 @@ pub fn is_digits(text: &str) -> bool {
 ///
 /// # Errors
 /// If it isn't a number from 0 to a million with at most two decimals, or is ambiguous: `1,000`.
-pub fn hundredths(text: &str) -> Result<u64, String> {
+pub(crate) fn hundredths(text: &str) -> Result<u64, String> {
     let text = text.trim();
     let (whole, decimals) = text.rsplit_once(['.', ',']).unwrap_or((text, "0"));
     let thousands = if text[whole.len()..].starts_with(',') { '.' } else { ',' };
@@ -111,7 +111,7 @@ pub fn hundredths(text: &str) -> Result<u64, String> {
 /// Puts an apostrophe before text that a spreadsheet would run as a formula. That includes text
 /// after a comma, a semicolon or a line break: a spreadsheet that expects another separator
 /// ignores the quotes, and begins a cell there.
-pub fn as_text(cell: &str) -> String {
+pub(crate) fn as_text(cell: &str) -> String {
     // Moodle writes `-` for a missing date.
     if cell == "-" || cell.strip_prefix('-').is_some_and(|it| hundredths(it).is_ok()) {
         return cell.to_string();

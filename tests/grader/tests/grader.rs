@@ -2,6 +2,8 @@
 //!
 //! The tests that compile submissions take minutes, and only `.ci/tools` runs them.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 #[path = "grader/course.rs"]
 mod course;
 #[path = "grader/inputs.rs"]

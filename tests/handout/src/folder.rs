@@ -67,7 +67,7 @@ pub struct Written {
     pub kept_files: Vec<String>,
 }
 
-pub fn write(
+pub(crate) fn write(
     folder: &Path,
     course: &Course,
     files: &Files,

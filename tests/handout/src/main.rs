@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 /// Write a repository for students: chapters, skeletons and tests, without solutions
 #[derive(Parser)]
-#[command(name = "handout", version = labgob::internal::RELEASE, max_term_width = 100)]
+#[command(name = "handout", version, max_term_width = 100)]
 struct Arguments {
     /// A new folder, or an earlier hand-out. Nothing that a person has edited there is overwritten
     folder: PathBuf,

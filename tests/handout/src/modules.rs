@@ -9,7 +9,7 @@ use syn::{Attribute, Expr, ExprLit, Item, Lit, Meta, Token};
 type IsOn<'a> = &'a dyn Fn(&str) -> bool;
 
 /// Adds a file, and the modules that it declares. Their files are in `folder`.
-pub fn add_module(
+pub(crate) fn add_module(
     root: &Path,
     path: &str,
     folder: &str,

@@ -48,7 +48,7 @@ struct Manifests {
     packages: BTreeMap<&'static str, Table>,
 }
 
-pub fn files(root: &Path, course: &Course) -> Result<Files, String> {
+pub(crate) fn files(root: &Path, course: &Course) -> Result<Files, String> {
     let manifests = Manifests::read(root)?;
     let features = manifests.features(course);
     let mut files = Files::new();

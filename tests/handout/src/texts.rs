@@ -73,7 +73,7 @@ pub fn skeleton(root: &Path, lab: &str, is_given: impl Fn(&str) -> bool) -> Resu
     Ok(files)
 }
 
-pub fn files(root: &Path, course: &Course) -> Result<Files, String> {
+pub(crate) fn files(root: &Path, course: &Course) -> Result<Files, String> {
     let (mut files, mut table) = (Files::new(), String::new());
     // Later chapters refer to these for the rules and the clients, and all chapters are without solutions.
     let chapters = LABS.map(|(lab, _)| format!("docs/labs/{lab}.md"));
@@ -112,7 +112,7 @@ pub fn files(root: &Path, course: &Course) -> Result<Files, String> {
 }
 
 /// Turns links to files that the hand-out lacks into plain text.
-pub fn remove_dead_links(files: &mut Files) {
+pub(crate) fn remove_dead_links(files: &mut Files) {
     let pages: Vec<String> = files
         .keys()
         .filter(|it| Path::new(it).extension().is_some_and(|it| it == "md"))

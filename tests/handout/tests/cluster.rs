@@ -2,6 +2,7 @@
 //!
 //! No check depends on speed: a command that times out counts as unknown, or is repeated.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
 #![cfg(unix)]
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the servers are real")]
 

@@ -2,6 +2,7 @@
 //!
 //! The test leaves screenshots in `target/tmp`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
 #![cfg(unix)]
 
 #[path = "../../lab/tests/viewer/browser.rs"]

@@ -1,5 +1,4 @@
-//! The properties that the labs check, sorted by what their violation proves. Added in version
-//! 0.7.0.
+//! The properties that the labs check, sorted by what their violation proves.
 //!
 //! A check names its property with one of these types, and [`Failure::kind`] returns the kind.
 //!
@@ -51,7 +50,7 @@ impl FailureKind {
 }
 
 impl Failure {
-    /// Returns what this failure proves. Added in version 0.7.0.
+    /// Returns what this failure proves.
     pub fn kind(&self) -> FailureKind {
         FailureKind::of(&self.property)
     }
@@ -172,7 +171,6 @@ properties! {
         Term = "term",
         View = "view",
         // New variants come last, so that the others keep their numbers.
-        /// Added in version 0.8.0.
         HalfIsNoMajority = "half is no majority",
     }
 }

@@ -106,18 +106,17 @@ impl RaftImpl {
     }
 
     /// Selects a Raft that wasn't written for lab 2. It must only be safe and make progress, unless
-    /// the run is graded. Added in version 0.8.0.
+    /// the run is graded.
     pub fn of_any<R: Consensus + 'static>() -> Self {
         Self { freedoms: || Some(R::freedoms()), ..Self::of::<R>() }
     }
 
-    /// Returns whether the Raft must follow the rules of lab 2. Added in version 0.8.0.
+    /// Returns whether the Raft must follow the rules of lab 2.
     pub fn is_of_lab(&self) -> bool {
         (self.freedoms)().is_none()
     }
 
-    /// Selects the Raft `R`, and lets the command `play` show its `Debug` text. Added in version
-    /// 0.6.0.
+    /// Selects the Raft `R`, and lets the command `play` show its `Debug` text.
     pub fn with_debug_text<R: Consensus + Debug + 'static>() -> Self {
         Self {
             codec: AnyMessage::codec::<R::Message>(),

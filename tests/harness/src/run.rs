@@ -125,16 +125,15 @@ pub trait Testbed: Sized + 'static {
     fn add_context(&self, _failure: &mut Failure) {}
 
     /// Adds what may help to understand a run to its finished report. By default, adds nothing.
-    /// Added in version 0.6.0.
     fn complete_report(&self, _report: &mut Report) {}
 
     /// Learns more about a failure than the run has shown: goes on with the run, or makes a twin.
-    /// Returns the key that the failure is about, if it finds one. Added in version 0.8.0.
+    /// Returns the key that the failure is about, if it finds one.
     fn examine(_run: &Script<Self>, _twin: &Twin<'_, Self>, _: &mut Report) -> Option<String> {
         None
     }
 
-    /// Returns the name of a key's shard, if the service has shards. Added in version 0.8.0.
+    /// Returns the name of a key's shard, if the service has shards.
     fn shard_of(&self, _key: &str) -> Option<String> {
         None
     }
@@ -213,8 +212,7 @@ impl Report {
         }
     }
 
-    /// Returns why the script has ended without a verdict, if it has: see [`Skipped`]. Added in
-    /// version 0.7.0.
+    /// Returns why the script has ended without a verdict, if it has: see [`Skipped`].
     pub fn skipped(&self) -> Option<&'static str> {
         if self.outcome.is_err() {
             return None;

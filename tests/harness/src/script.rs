@@ -124,7 +124,7 @@ impl<C: Testbed> Script<C> {
 
     /// Notes whether the script has reached a situation that it is meant to test. If not, it goes
     /// on with all its checks, and a run that passes them is
-    /// [skipped](crate::run::Report::skipped). Added in version 0.7.0.
+    /// [skipped](crate::run::Report::skipped).
     pub fn note_reached(&self, is_reached: bool) {
         if !is_reached {
             self.note_skipped(Skipped::NotReached);
@@ -241,7 +241,7 @@ impl<C: Testbed> Script<C> {
     }
 
     /// Delivers a [held](World::take_held) message. If it completes a client's operation, the task
-    /// that waits for the operation goes on. Added in version 0.6.0.
+    /// that waits for the operation goes on.
     pub fn deliver_held(&self, message: &HeldMessage) {
         self.world(|world| world.deliver_held(message));
         if self.simulation().world().node(message.receiver()).is_some_and(Node::is_done) {

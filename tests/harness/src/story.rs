@@ -49,7 +49,7 @@ pub(crate) struct Story {
 }
 
 impl Story {
-    pub fn of(testbed: &impl Testbed, failure: &Failure) -> Self {
+    pub(crate) fn of(testbed: &impl Testbed, failure: &Failure) -> Self {
         let (calls, world) = (testbed.client_calls(), testbed.simulation().world());
         let is_unsafe = failure.kind() == FailureKind::Unsafe;
         let end = if is_unsafe { SimTime::from_nanos(failure.nanos) } else { world.now() };
@@ -71,14 +71,14 @@ impl Story {
         story
     }
 
-    pub fn set_key(&mut self, testbed: &impl Testbed, key: String) {
+    pub(crate) fn set_key(&mut self, testbed: &impl Testbed, key: String) {
         self.shard = testbed.shard_of(&key);
         self.key = Some(key);
     }
 
     /// Adds the story to the facts of a failure.
     #[inline]
-    pub fn add_to(&self, report: &mut Report) {
+    pub(crate) fn add_to(&self, report: &mut Report) {
         let Err(failure) = &mut report.outcome else { return };
         let trace = &report.trace[..report.trace.partition_point(|it| it.at <= self.end)];
         let mut lines = self.tell(trace);

@@ -29,7 +29,7 @@ const SCRIPT: Scenario = Scenario {
 };
 
 impl RaftLab {
-    /// Runs a script on a new cluster for each seed. Added in version 0.6.0.
+    /// Runs a script on a new cluster for each seed.
     ///
     /// Monitors check Raft's safety properties after every step.
     ///
@@ -50,8 +50,7 @@ impl RaftLab {
     }
 
     /// Splits the servers into groups that can't reach each other. They still count as
-    /// [connected](Self::is_connected), so a leader in a minority may get commands. Added in
-    /// version 0.6.0.
+    /// [connected](Self::is_connected), so a leader in a minority may get commands.
     #[inline]
     pub fn partition(&self, groups: &[Vec<usize>]) {
         let ids: Vec<Vec<NodeId>> =
@@ -59,7 +58,7 @@ impl RaftLab {
         self.world(|world| world.partition(&ids));
     }
 
-    /// Ends a partition. Added in version 0.6.0.
+    /// Ends a partition.
     #[inline]
     pub fn heal(&self) {
         self.world(World::heal);
@@ -67,7 +66,7 @@ impl RaftLab {
 }
 
 impl KvLab {
-    /// Runs a script on a new cluster for each seed. Added in version 0.6.0.
+    /// Runs a script on a new cluster for each seed.
     ///
     /// Monitors check Raft's safety properties after every step. At the end, the operations of all
     /// clients must be linearizable.
@@ -90,7 +89,7 @@ impl KvLab {
 }
 
 impl ShardLab {
-    /// Runs a script on a new cluster for each seed. Added in version 0.6.0.
+    /// Runs a script on a new cluster for each seed.
     ///
     /// Monitors check Raft's safety properties after every step. At the end, the operations of all
     /// clients must be linearizable.
@@ -111,14 +110,13 @@ impl ShardLab {
         test_seeds(seeds, &cluster, &|lab| Box::pin(script(lab)));
     }
 
-    /// Splits nodes into sets that can't reach each other. All other nodes stay connected. Added
-    /// in version 0.6.0.
+    /// Splits nodes into sets that can't reach each other. All other nodes stay connected.
     #[inline]
     pub fn partition(&self, sets: &[Vec<NodeId>]) {
         self.world(|world| world.partition(sets));
     }
 
-    /// Ends a partition. Added in version 0.6.0.
+    /// Ends a partition.
     #[inline]
     pub fn heal(&self) {
         self.world(World::heal);
@@ -126,7 +124,7 @@ impl ShardLab {
 }
 
 impl KvsrvLab {
-    /// Runs a script on a new cluster for each seed. Added in version 0.7.0.
+    /// Runs a script on a new cluster for each seed.
     ///
     /// A solution with replicas starts with one group. The checks are those of [`KvLab::test`].
     ///

@@ -67,7 +67,7 @@ pub const DEFAULT_DETERMINISM_SEEDS: u64 = 20;
 /// A test is called a scenario. The seed of a run determines every delay, lost message and crash, so any failure can be
 /// replayed exactly.
 #[derive(Debug, Parser)]
-#[command(name = "lab", version = labgob::internal::RELEASE)]
+#[command(name = "lab", version)]
 #[command(args_conflicts_with_subcommands = true)]
 struct CommandLine {
     #[command(subcommand)]

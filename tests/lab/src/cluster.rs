@@ -38,7 +38,7 @@ use std::process::ExitCode;
 const SERVER_FAILED: u8 = 3;
 
 #[derive(Parser)]
-#[command(name = "cluster", version = labgob::internal::RELEASE, max_term_width = 100)]
+#[command(name = "cluster", version, max_term_width = 100)]
 struct Arguments {
     #[arg(skip = Layout::Single)]
     layout: Layout,
@@ -104,7 +104,7 @@ pub fn main<L: Lab3>() -> ExitCode {
 }
 
 /// Like [`main`], for a solution of lab 4B: runs its master and three groups, with three servers
-/// each. Added in version 0.6.0.
+/// each.
 ///
 /// ```no_run
 /// # type MyLab = lab::ReferenceShardKv<lab::raft::Raft>;

@@ -43,7 +43,6 @@
 //! | `lab4b` | of `lab4a` and `lab4b` | Raft, [`kvraft::rsm`], the shard master |
 //! | `moves` | of the skeleton | Raft, and the replicated state machine of `rsm` |
 //! | `reference-shards` | none | Raft, [`kvraft::rsm`], and the solutions of labs 4A and 4B |
-//! | `store` | none | Raft, [`kvraft::rsm`] and [`kvraft_store`] |
 //! | `reference`, the default | all | all, and the simulated server |
 //!
 //! The feature `cluster` adds `cluster::main`, which runs a solution of lab 3 as three real
@@ -83,7 +82,7 @@ pub mod cluster;
 
 pub use cli::main;
 pub use harness::kv_cluster::Lab3;
-#[cfg(feature = "reference-rsm")]
+#[cfg(feature = "moves")]
 pub use harness::kvsrv_cluster::ReferenceRsm;
 pub use harness::kvsrv_cluster::{MovesLab, OnceLab, RsmLab, VersionsLab};
 pub use harness::node::{GroupStatus, KvClerk, LabServer, MasterClerk};

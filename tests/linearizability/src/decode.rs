@@ -41,7 +41,7 @@ use tokens::Tokens;
 const NONE: u32 = u32::MAX;
 
 /// Checks the operations on one key. Returns `None` if the written values are not tokens.
-pub fn decode(history: &[KvOperation], members: &[u32]) -> Option<Result<(), Violation>> {
+pub(crate) fn decode(history: &[KvOperation], members: &[u32]) -> Option<Result<(), Violation>> {
     let key = Key::new(history, members)?;
     let checked = key.check(Cut::NOTHING);
     Some(checked.map(drop).map_err(|_| explain::explain(history, &key)))

@@ -113,7 +113,7 @@ pub(super) struct ModelRules<'a, M: Model> {
 }
 
 impl<'a, M: Model> ModelRules<'a, M> {
-    pub fn new(model: &'a M, history: &'a [OperationOf<M>], members: &[u32]) -> Self {
+    pub(crate) fn new(model: &'a M, history: &'a [OperationOf<M>], members: &[u32]) -> Self {
         let mut rules = Self { model, history, classes: BTreeMap::new() };
         for place in members {
             if let Some(effect) = rules.effect(*place) {

@@ -8,7 +8,7 @@ fn sort_indices(indices: &mut [u32], compare: &dyn Fn(u32, u32) -> Ordering) {
 }
 
 /// Sorts items. Items with equal keys keep their order.
-pub fn sort_by_key<T: Copy, K: Ord>(items: &mut [T], key: impl Fn(T) -> K) {
+pub(crate) fn sort_by_key<T: Copy, K: Ord>(items: &mut [T], key: impl Fn(T) -> K) {
     let keyed: Vec<(K, T)> = items.iter().map(|item| (key(*item), *item)).collect();
     let mut order: Vec<u32> = (0..items.len() as u32).collect();
     sort_indices(&mut order, &|a, b| keyed[a as usize].0.cmp(&keyed[b as usize].0));

@@ -32,7 +32,7 @@ use std::rc::Rc;
 
 /// What the search needs to know about the operations of a part. They are given by their indices in
 /// the history.
-pub trait Rules {
+pub(crate) trait Rules {
     type State: Clone + Eq + Hash;
 
     fn initial(&self) -> Self::State;
@@ -56,7 +56,7 @@ pub trait Rules {
 
 /// What is known of an operation in all states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// Never changes the state.
     Read,
     /// Is possible in every state.
@@ -68,11 +68,11 @@ pub enum Kind {
 }
 
 /// The times of an operation: its index in the history, its call, and its return if there was one.
-pub type Times = (u32, u64, Option<u64>);
+pub(crate) type Times = (u32, u64, Option<u64>);
 
 /// When to give up.
 #[derive(Clone, Copy)]
-pub struct Limit<'a> {
+pub(crate) struct Limit<'a> {
     /// The largest number of positions to visit.
     pub positions: u64,
     /// Returns whether to give up now.
@@ -80,7 +80,7 @@ pub struct Limit<'a> {
 }
 
 /// The result of a search.
-pub enum Found {
+pub(crate) enum Found {
     /// A valid order of all completed operations exists.
     Order,
     /// No valid order exists. With [`Reason::NeverWritten`], [`Deepest::blocked`] is the wrong read, and
@@ -91,7 +91,7 @@ pub enum Found {
 }
 
 /// The longest valid order that a search has found.
-pub struct Deepest {
+pub(crate) struct Deepest {
     /// A valid order, as indices in the history. It has all operations that returned before `blocked`,
     /// and perhaps others.
     pub order: Vec<usize>,
@@ -193,7 +193,11 @@ struct Search<'a, R: Rules> {
 }
 
 /// Searches for a valid order of some operations. Also returns the number of positions visited.
-pub fn search<R: Rules>(rules: &R, operations: Vec<Times>, limit: Limit<'_>) -> (Found, u64) {
+pub(crate) fn search<R: Rules>(
+    rules: &R,
+    operations: Vec<Times>,
+    limit: Limit<'_>,
+) -> (Found, u64) {
     let part = Part::new(rules, operations);
     let mut search = Search {
         part: &part,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 /// The search holds thousands of values that differ only in their last pieces. Adding a piece takes
 /// one small allocation, and the hash of the whole string is stored with it.
 #[derive(Clone, Default)]
-pub struct Text {
+pub(crate) struct Text {
     last: Option<Rc<Piece>>,
 }
 
@@ -36,7 +36,7 @@ impl Text {
 
     /// Returns this text followed by `piece`.
     #[must_use]
-    pub fn with(&self, piece: &str) -> Self {
+    pub(crate) fn with(&self, piece: &str) -> Self {
         if piece.is_empty() {
             return self.clone();
         }
@@ -46,7 +46,7 @@ impl Text {
     }
 
     /// Returns whether this text equals `text`. Compares from the end, where values mostly differ.
-    pub fn is(&self, text: &str) -> bool {
+    pub(crate) fn is(&self, text: &str) -> bool {
         self.len() == text.len()
             && self
                 .pieces()

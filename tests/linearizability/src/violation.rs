@@ -138,7 +138,7 @@ impl Violation {
     }
 
     /// Replaces the numbers of clients by names: in the explanation, the report and the
-    /// [page](crate::html()). `name` gets the index of an operation. Added in version 0.7.0.
+    /// [page](crate::html()). `name` gets the index of an operation.
     pub fn name_clients(&mut self, name: impl Fn(usize) -> String) {
         for (place, client) in self.clients.iter_mut().enumerate() {
             *client = name(place);

@@ -10,7 +10,7 @@ use crate::order::sort_by_key;
 use std::collections::BTreeMap;
 
 /// A key whose gets returned only `answers`.
-pub struct VisibleKv<'a> {
+pub(crate) struct VisibleKv<'a> {
     history: &'a [KvOperation],
     /// Sorted, without duplicates.
     answers: Vec<&'a str>,
@@ -20,7 +20,7 @@ pub struct VisibleKv<'a> {
 
 /// A value that is the start of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Visible {
+pub(crate) struct Visible {
     /// The range of all answers that start with this value.
     start: u32,
     end: u32,
@@ -29,7 +29,7 @@ pub struct Visible {
 }
 
 impl<'a> VisibleKv<'a> {
-    pub fn new(history: &'a [KvOperation], members: &[u32]) -> Self {
+    pub(crate) fn new(history: &'a [KvOperation], members: &[u32]) -> Self {
         let (mut answers, mut classes) = (Vec::new(), BTreeMap::new());
         for place in members {
             let operation = &history[*place as usize];

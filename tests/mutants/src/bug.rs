@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 /// A known bug that this program plants in a copy of the workspace.
 #[derive(Clone, Debug)]
-pub struct Bug {
+pub(crate) struct Bug {
     /// The package that the patch changes, which is also the name of the folder.
     pub package: String,
     /// The name of the bug's file, without `.patch`.
@@ -43,7 +43,7 @@ pub struct Bug {
 
 /// A `#[test]` that is known to catch a bug.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct DirectedTest {
+pub(crate) struct DirectedTest {
     /// The package that contains the test.
     pub package: String,
     /// The test program, such as `all` for `raft/tests/all/main.rs`, or `lib` for unit tests.
@@ -53,7 +53,7 @@ pub struct DirectedTest {
 }
 
 /// The root of the workspace that this program was built from.
-pub fn workspace() -> &'static Path {
+pub(crate) fn workspace() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .ancestors()
         .nth(2)
@@ -61,7 +61,7 @@ pub fn workspace() -> &'static Path {
 }
 
 /// Reads all bugs, ordered by package and name.
-pub fn read_all() -> Result<Vec<Bug>, AnyError> {
+pub(crate) fn read_all() -> Result<Vec<Bug>, AnyError> {
     let mut bugs = Vec::new();
     for package in fs::read_dir(workspace().join("tests/mutants/bugs"))? {
         for file in fs::read_dir(package?.path())? {
@@ -77,7 +77,7 @@ pub fn read_all() -> Result<Vec<Bug>, AnyError> {
 
 /// Returns the layer of a package: 1 for `kvraft`, 2 for `shardmaster`, 3 for `shardkv`, 4 for `kvsrv`,
 /// and 0 for all other packages, such as `raft`.
-pub fn level(package: &str) -> usize {
+pub(crate) fn level(package: &str) -> usize {
     let layers = ["kvraft", "shardmaster", "shardkv", "kvsrv"];
     layers.iter().position(|it| *it == package).map_or(0, |at| at + 1)
 }
@@ -94,7 +94,7 @@ fn package_folder(package: &str) -> Option<&'static str> {
 
 /// Returns the bugs that match one of the patterns, or all bugs if there are no patterns. A pattern
 /// is a package, a bug, or part of a bug's name.
-pub fn select(bugs: Vec<Bug>, patterns: &[String]) -> Result<Vec<Bug>, String> {
+pub(crate) fn select(bugs: Vec<Bug>, patterns: &[String]) -> Result<Vec<Bug>, String> {
     let mut chosen = vec![patterns.is_empty(); bugs.len()];
     for pattern in patterns {
         let is_exact = |bug: &Bug| [&bug.id, &bug.package, &bug.name()].contains(&pattern);
@@ -116,23 +116,23 @@ pub fn select(bugs: Vec<Bug>, patterns: &[String]) -> Result<Vec<Bug>, String> {
 
 impl Bug {
     /// Returns the name in reports, such as `raft/figure_8`.
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         format!("{}/{}", self.package, self.id)
     }
 
     /// Returns whether only tests can catch the bug, because no scenario reaches this code.
-    pub fn needs_tests(&self) -> bool {
+    pub(crate) fn needs_tests(&self) -> bool {
         package_folder(&self.package).is_some() || self.is_for_named_tests()
     }
 
     /// Returns whether the bug's file expects only tests that it names with their packages. No others run then.
-    pub fn is_for_named_tests(&self) -> bool {
+    pub(crate) fn is_for_named_tests(&self) -> bool {
         !self.tests.is_empty() && self.expects.iter().eq(self.tests.iter().map(|test| &test.name))
     }
 
     /// Returns the packages whose tests look for the bug. Those of `kvraft-server` run the servers
     /// of `replicated`, and `kvraft` has the integration tests of the packages that it re-exports.
-    pub fn tested_packages(&self) -> Vec<&str> {
+    pub(crate) fn tested_packages(&self) -> Vec<&str> {
         let mut packages =
             vec![if self.package == "replicated" { "kvraft-server" } else { &self.package }];
         for (folder, package) in
@@ -146,7 +146,7 @@ impl Bug {
     }
 
     /// Parses the text of the bug's file at `path`.
-    pub fn parse(path: &Path, text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, String> {
         let (header, patch) =
             text.split_once("\n--- ").ok_or("there is no patch after the header")?;
         let header = header.replace("\n  ", " ");

@@ -7,15 +7,15 @@ use crate::tree::{PackageTests, TEST_LIMITS, Tree};
 use process::child::{End, Limits, communicate, limited};
 use scenarios::catalogue::Catalogue;
 use scenarios::fuzz::{self, System};
+use scenarios::store::suites::groups;
 use scenarios::suites::kvsrv;
-use scenarios::suites::part_server::groups;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 /// What to run for each bug.
 #[derive(Debug)]
-pub struct Hunt {
+pub(crate) struct Hunt {
     /// How many seeds each scenario runs with.
     pub seeds: u64,
     /// Whether to run scenarios, and the `#[test]`s that the bug's file names.
@@ -28,7 +28,7 @@ pub struct Hunt {
 
 /// The result for a bug.
 #[derive(Debug, Default)]
-pub struct Examined {
+pub(crate) struct Examined {
     /// The compiler's errors, if the patched code doesn't compile.
     pub build_errors: Option<String>,
     /// What scenarios and directed tests found, if they ran.
@@ -47,7 +47,7 @@ impl Examined {
 
 /// What one kind of search found: scenarios and directed tests, or random cases.
 #[derive(Debug, Default)]
-pub struct Finding {
+pub(crate) struct Finding {
     /// The first expected failure, or else the first unexpected one. `None` if nothing failed.
     pub caught: Option<Catch>,
     /// The CPU time of all runs.
@@ -58,7 +58,7 @@ pub struct Finding {
 
 /// A failure that the bug causes: without the bug, the same run passes.
 #[derive(Debug)]
-pub struct Catch {
+pub(crate) struct Catch {
     /// What failed: a scenario, a test, or a random case such as `fuzz raft`.
     pub by: String,
     /// The seed of the run that failed, or `None` for a test.
@@ -83,7 +83,7 @@ impl Catch {
 
 impl Finding {
     /// Whether an expected failure was found.
-    pub fn is_expected(&self) -> bool {
+    pub(crate) fn is_expected(&self) -> bool {
         self.caught.as_ref().is_some_and(|caught| caught.is_expected)
     }
 
@@ -110,7 +110,7 @@ const MAX_NOTES: usize = 3;
 
 impl Hunt {
     /// Checks that the tests which the bugs name pass without them.
-    pub fn check_tests(&self, bugs: &[Bug], tree: &Tree) -> Result<(), AnyError> {
+    pub(crate) fn check_tests(&self, bugs: &[Bug], tree: &Tree) -> Result<(), AnyError> {
         if !self.scenarios {
             return Ok(());
         }
@@ -129,7 +129,7 @@ impl Hunt {
     }
 
     /// Plants a bug, tries to catch it, and removes it.
-    pub fn examine(&self, bug: &Bug, tree: &Tree) -> Result<Examined, AnyError> {
+    pub(crate) fn examine(&self, bug: &Bug, tree: &Tree) -> Result<Examined, AnyError> {
         tree.plant(&bug.path)?;
         let examined = self.examine_planted(bug, tree);
         tree.restore(&bug.path)?;

@@ -45,7 +45,7 @@ type AnyError = Box<dyn Error + Send + Sync>;
 /// The exit status is 0 if every bug causes a failure that its patch file expects, 1 if not, and 2
 /// after an error. Random cases may miss a bug that scenarios catch, except with `--only fuzz`.
 #[derive(Debug, Parser)]
-#[command(version = labgob::internal::RELEASE)]
+#[command(version)]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 struct Arguments {
     /// A package, a bug, or part of a bug's name [default: all bugs]
@@ -194,7 +194,7 @@ mod tests {
     #[test]
     fn version_names_the_release() {
         let output = Arguments::try_parse_from(["mutants", "--version"]).map(drop).unwrap_err();
-        assert_eq!(output.to_string(), format!("mutants {}\n", labgob::internal::RELEASE));
+        assert_eq!(output.to_string(), format!("mutants {}\n", env!("CARGO_PKG_VERSION")));
     }
 
     #[test]

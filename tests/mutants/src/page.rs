@@ -11,16 +11,16 @@ use std::time::Duration;
 use std::{fs, io};
 
 /// The seeds per scenario, which are the same for all rows.
-pub const SEEDS: u64 = 20;
+pub(crate) const SEEDS: u64 = 20;
 
 /// The CPU time for random cases per bug, which is the same for all rows.
-pub const FUZZ_TIME: Duration = Duration::from_secs(30);
+pub(crate) const FUZZ_TIME: Duration = Duration::from_secs(30);
 
 const COLUMNS: usize = 7;
 
 /// The page with the result for every bug.
 #[derive(Debug)]
-pub struct Page {
+pub(crate) struct Page {
     path: PathBuf,
     /// All bugs that exist, in the order of the rows.
     bugs: Vec<Bug>,
@@ -28,7 +28,7 @@ pub struct Page {
 
 impl Page {
     /// Checks that the page is readable or missing. `bugs` are all bugs, not only those of a run.
-    pub fn open(path: PathBuf, bugs: Vec<Bug>) -> Result<Self, AnyError> {
+    pub(crate) fn open(path: PathBuf, bugs: Vec<Bug>) -> Result<Self, AnyError> {
         let page = Self { path, bugs };
         page.read_rows()?;
         Ok(page)
@@ -36,7 +36,7 @@ impl Page {
 
     /// Replaces or adds a bug's row, unless nothing ran for the bug. Drops the rows of bugs that
     /// don't exist, and counts the others.
-    pub fn update(&self, bug: &Bug, examined: &Examined) -> Result<(), AnyError> {
+    pub(crate) fn update(&self, bug: &Bug, examined: &Examined) -> Result<(), AnyError> {
         let mut rows = self.read_rows()?;
         let Examined { build_errors, scenarios, fuzz, .. } = examined;
         if build_errors.is_some() || scenarios.is_some() || fuzz.is_some() {
@@ -50,7 +50,7 @@ impl Page {
     }
 
     /// Returns those of `bugs` whose rows are missing, incomplete, or not as their files expect.
-    pub fn unfinished(&self, mut bugs: Vec<Bug>) -> Result<Vec<Bug>, AnyError> {
+    pub(crate) fn unfinished(&self, mut bugs: Vec<Bug>) -> Result<Vec<Bug>, AnyError> {
         let rows = self.read_rows()?;
         bugs.retain(|bug| rows.get(&bug.name()).is_none_or(|row| !is_finished(bug, row)));
         Ok(bugs)

@@ -11,13 +11,13 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 /// The cell of a stage that was left out.
-pub const NOT_RUN: &str = "not run";
+pub(crate) const NOT_RUN: &str = "not run";
 
 /// The cell of a bug whose patch is out of date.
-pub const NOT_BUILT: &str = "doesn't compile";
+pub(crate) const NOT_BUILT: &str = "doesn't compile";
 
 /// Prints the bugs, what they break, and which failures are expected.
-pub fn list(bugs: &[Bug]) {
+pub(crate) fn list(bugs: &[Bug]) {
     let mut out = io::stdout().lock();
     for Bug { package, id, title, breaks, expects, equivalent, .. } in bugs {
         let expected = match equivalent {
@@ -31,7 +31,7 @@ pub fn list(bugs: &[Bug]) {
 
 /// Prints the result for each bug as soon as it is known, and at the end the totals.
 #[derive(Debug)]
-pub struct Report {
+pub(crate) struct Report {
     /// The head and the rows of the Markdown table by the number of the bug, if there is one. It is
     /// printed at the end, because the bugs don't finish in order.
     table: Option<(String, BTreeMap<usize, String>)>,
@@ -51,7 +51,7 @@ pub struct Report {
 
 impl Report {
     /// Starts a report.
-    pub fn new(hunt: &Hunt, is_markdown: bool, json: Option<File>) -> Self {
+    pub(crate) fn new(hunt: &Hunt, is_markdown: bool, json: Option<File>) -> Self {
         let table = is_markdown.then(|| (head(hunt), BTreeMap::new()));
         let (must_fuzz, wrong) = (!hunt.scenarios, Vec::new());
         let has_fuzz = hunt.fuzz_time.is_some();
@@ -59,7 +59,7 @@ impl Report {
     }
 
     /// Reports the result for the bug with this number.
-    pub fn add(&mut self, number: usize, bug: &Bug, examined: &Examined) -> io::Result<()> {
+    pub(crate) fn add(&mut self, number: usize, bug: &Bug, examined: &Examined) -> io::Result<()> {
         let name = bug.name();
         self.bugs += 1;
         self.equivalent += usize::from(bug.equivalent.is_some());
@@ -115,7 +115,7 @@ impl Report {
     }
 
     /// Prints the table and the totals. Returns whether every bug was caught as its file says.
-    pub fn finish(self) -> bool {
+    pub(crate) fn finish(self) -> bool {
         if let Some((head, rows)) = &self.table {
             println!("{head}");
             for row in rows.values() {
@@ -164,7 +164,7 @@ fn head(hunt: &Hunt) -> String {
 }
 
 /// Returns the first two lines of the Markdown table.
-pub fn table_head(has_package_tests: bool) -> String {
+pub(crate) fn table_head(has_package_tests: bool) -> String {
     let (test, line) =
         if has_package_tests { (" test of the package |", "---|") } else { ("", "") };
     format!(
@@ -174,7 +174,7 @@ pub fn table_head(has_package_tests: bool) -> String {
 }
 
 /// Returns a bug's row of the Markdown table.
-pub fn row(bug: &Bug, examined: &Examined) -> String {
+pub(crate) fn row(bug: &Bug, examined: &Examined) -> String {
     let scenarios = match &examined.scenarios {
         Some(finding) => cells(bug, finding),
         None if examined.build_errors.is_some() => format!("{NOT_BUILT} | | "),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// A scenario or a kind of random case. Each seed gives one run of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Subject {
+pub(crate) enum Subject {
     /// The name of a scenario, and whether its servers use `ReadIndex`.
     Scenario(String, bool),
     /// Random cases, as `lab fuzz` runs them.
@@ -30,7 +30,7 @@ impl fmt::Display for Subject {
 
 /// How a run ended.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// The CPU time of the run.
     pub cpu: Duration,
     /// The property that failed and the details, or `None` if the run passed.
@@ -39,7 +39,7 @@ pub struct Outcome {
 
 impl Subject {
     /// Runs the scenario or the random case with a seed.
-    pub fn run(&self, seed: u64) -> Outcome {
+    pub(crate) fn run(&self, seed: u64) -> Outcome {
         let options = Options::default();
         let report = match self {
             Self::Scenario(name, read_index) => {
@@ -59,7 +59,7 @@ impl Subject {
 
 /// Describes which runs to do, one after another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Runs {
+pub(crate) struct Runs {
     /// What to run, in rounds. Each round runs the first subject and the real server with eight seeds, and every
     /// other subject with one.
     pub subjects: Vec<Subject>,
@@ -77,7 +77,7 @@ const MAX_FAILURES: usize = 200;
 
 impl Runs {
     /// Returns all runs in order, each with its seed.
-    pub fn all(&self) -> impl Iterator<Item = (&Subject, u64)> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&Subject, u64)> {
         let rounds = (0..u64::MAX / 8).flat_map(|round| {
             self.subjects.iter().enumerate().flat_map(move |(i, subject)| {
                 let is_frequent = i == 0 || *subject == Subject::Fuzz(fuzz::Subject::Server);
@@ -90,7 +90,7 @@ impl Runs {
 }
 
 /// Reads [`Runs`] as JSON from `text`, does them, and prints one [`Outcome`] per line.
-pub fn main(text: &str) -> Result<(), AnyError> {
+pub(crate) fn main(text: &str) -> Result<(), AnyError> {
     let runs: Runs = serde_json::from_str(text)?;
     let (mut cpu, mut failures) = (Duration::ZERO, 0);
     for (subject, seed) in runs.all() {

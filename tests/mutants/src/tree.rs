@@ -43,20 +43,20 @@ struct Target {
 
 /// A copy of the workspace with a target folder of its own, so that cargo rebuilds only what a patch affects.
 #[derive(Debug)]
-pub struct Tree {
+pub(crate) struct Tree {
     root: PathBuf,
     target: PathBuf,
     cargo_jobs: String,
 }
 
 /// The limits for all tests of a package: several times what the slowest package needs.
-pub const TEST_LIMITS: Limits =
+pub(crate) const TEST_LIMITS: Limits =
     Limits { cpu: Duration::from_secs(200), real: Duration::from_secs(1_000), memory: 8 << 30 };
 
 /// How the tests of a package ended.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum PackageTests {
+pub(crate) enum PackageTests {
     /// All tests passed.
     Pass,
     /// This test failed first, or the tests crashed or exceeded a limit.
@@ -67,7 +67,11 @@ pub enum PackageTests {
 
 impl Tree {
     /// Copies the workspace, or updates the copy that an earlier run left.
-    pub fn copy(workspace: &Path, number: usize, cargo_jobs: usize) -> Result<Self, AnyError> {
+    pub(crate) fn copy(
+        workspace: &Path,
+        number: usize,
+        cargo_jobs: usize,
+    ) -> Result<Self, AnyError> {
         let program = env::current_exe()?;
         let target =
             program.ancestors().nth(2).ok_or("start this program with `cargo run -p mutants`")?;
@@ -83,12 +87,12 @@ impl Tree {
     }
 
     /// Applies a patch.
-    pub fn plant(&self, patch: &Path) -> Result<(), AnyError> {
+    pub(crate) fn plant(&self, patch: &Path) -> Result<(), AnyError> {
         apply(&self.root, patch, &[])
     }
 
     /// Undoes a patch. Fails if the patched lines have changed in the meantime.
-    pub fn restore(&self, patch: &Path) -> Result<(), AnyError> {
+    pub(crate) fn restore(&self, patch: &Path) -> Result<(), AnyError> {
         let restored = apply(&self.root, patch, &["--reverse"]);
         restored.map_err(|error| {
             format!("{error}\nIs another `mutants` using the same target folder?").into()
@@ -96,7 +100,7 @@ impl Tree {
     }
 
     /// Builds this program, and returns its path or the compiler's errors.
-    pub fn build(&self) -> Result<Result<PathBuf, String>, AnyError> {
+    pub(crate) fn build(&self) -> Result<Result<PathBuf, String>, AnyError> {
         let folder = self.target.join(PROFILE);
         let build = || {
             let output = self.cargo(&["build", "--package", "mutants"]).output()?;
@@ -114,7 +118,7 @@ impl Tree {
     }
 
     /// Builds and runs one test.
-    pub fn run_test(&self, test: &DirectedTest) -> Result<PackageTests, AnyError> {
+    pub(crate) fn run_test(&self, test: &DirectedTest) -> Result<PackageTests, AnyError> {
         let target =
             if test.target == "lib" { "--lib".into() } else { format!("--test={}", test.target) };
         let words = ["test", "--package", &test.package, &target];
@@ -139,7 +143,7 @@ impl Tree {
 
     /// Runs these tests of the packages. Without any, runs all except the scenarios, including the
     /// examples in the documentation.
-    pub fn test_packages(
+    pub(crate) fn test_packages(
         &self,
         packages: &[&str],
         tests: &[String],
@@ -238,7 +242,7 @@ fn first_failure(output: &str) -> Option<&str> {
 }
 
 /// Calls `git apply` in a folder, which need not be a repository.
-pub fn apply(folder: &Path, patch: &Path, options: &[&str]) -> Result<(), AnyError> {
+pub(crate) fn apply(folder: &Path, patch: &Path, options: &[&str]) -> Result<(), AnyError> {
     let mut git = Command::new("git");
     git.arg("apply").args(options).arg(patch).current_dir(folder);
     // This hides any repository that contains `folder`. Otherwise git would look for the files in

@@ -4,14 +4,14 @@ use labrpc::NodeId;
 use std::fmt;
 
 /// The names of the clients.
-pub const CLIENTS: [&str; 2] = ["A", "B"];
+pub(crate) const CLIENTS: [&str; 2] = ["A", "B"];
 
 /// The longest key or value.
 const MAX_TEXT: usize = 12;
 
 /// Something that a person or a story does to a cluster. If it makes no sense at its time, it changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
+pub(crate) enum Action {
     Crash(NodeId),
     Restart(NodeId),
     Pause(NodeId),
@@ -44,7 +44,7 @@ pub enum Action {
 
 impl Action {
     /// Parses the words of an action in a cluster with this number of servers.
-    pub fn parse(words: &[&str], servers: usize) -> Result<Self, String> {
+    pub(crate) fn parse(words: &[&str], servers: usize) -> Result<Self, String> {
         let server = |word: &str| {
             let number = word.strip_prefix('n').and_then(|it| it.parse::<u16>().ok());
             let number = number.filter(|it| usize::from(*it) < servers);

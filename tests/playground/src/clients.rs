@@ -15,7 +15,7 @@ use std::rc::Rc;
 /// How many steps the checker may take after a get. The page draws nothing meanwhile.
 const CHECK_LIMIT: u64 = 100_000;
 
-pub struct Clients {
+pub(crate) struct Clients {
     pub all: Vec<Client>,
     /// The servers that a client asks, unless its operation names one.
     servers: Vec<NodeId>,
@@ -25,7 +25,7 @@ pub struct Clients {
     pub is_undecided: bool,
 }
 
-pub struct Client {
+pub(crate) struct Client {
     pub id: NodeId,
     /// The servers that its clerk gets when it boots.
     servers: Rc<RefCell<Vec<NodeId>>>,
@@ -35,7 +35,7 @@ pub struct Client {
 
 impl Clients {
     /// Adds the clients to a simulation. `boot` starts a clerk that knows some servers.
-    pub fn new(
+    pub(crate) fn new(
         simulation: &mut Simulation,
         servers: Vec<NodeId>,
         boot: fn(&mut Cx<'_>, &[NodeId]) -> Node,
@@ -50,7 +50,7 @@ impl Clients {
     }
 
     /// Returns all operations with their times, each as a sentence such as `A reads x: 1`.
-    pub fn calls(&self) -> Vec<ClientCall> {
+    pub(crate) fn calls(&self) -> Vec<ClientCall> {
         let mut calls = self.history.client_calls();
         for (call, operation) in calls.iter_mut().zip(self.history.operations()) {
             let name = CLIENTS[call.node.index() - self.all[0].id.index()];
@@ -67,7 +67,7 @@ impl Clients {
     }
 
     /// Lets a client give up its operation, which may still be done.
-    pub fn cancel(&mut self, simulation: &mut Simulation, client: usize) {
+    pub(crate) fn cancel(&mut self, simulation: &mut Simulation, client: usize) {
         let client = &mut self.all[client];
         if client.waits_for.take().is_some() {
             reboot(simulation, client.id);
@@ -75,7 +75,7 @@ impl Clients {
     }
 
     /// Begins a put, or a get if there is no value.
-    pub fn ask(
+    pub(crate) fn ask(
         &mut self,
         simulation: &mut Simulation,
         client: usize,
@@ -95,7 +95,7 @@ impl Clients {
     }
 
     /// Records the reply that a node has, if it is a client that waits for it. Fails if the history isn't linearizable.
-    pub fn on_reply(&mut self, simulation: &mut Simulation, id: NodeId) {
+    pub(crate) fn on_reply(&mut self, simulation: &mut Simulation, id: NodeId) {
         let Some(reply) = simulation.world().node(id).and_then(kv_reply) else { return };
         let client = self.all.iter_mut().find(|it| it.id == id);
         let Some(call) = client.and_then(|it| it.waits_for.take()) else { return };
@@ -130,7 +130,7 @@ fn describe(ClientCall { what, began, ended, .. }: &ClientCall) -> String {
 }
 
 /// Gives a client a new clerk. A clerk repeats its operation until it has a reply.
-pub fn reboot(simulation: &mut Simulation, client: NodeId) {
+pub(crate) fn reboot(simulation: &mut Simulation, client: NodeId) {
     simulation.act(|world| world.crash(client, CrashPoint::Now));
     simulation.act(|world| world.restart(client)).expect("clients keep their disks");
 }

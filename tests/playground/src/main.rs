@@ -10,7 +10,7 @@ use std::process::ExitCode;
 ///
 /// The exit status is 0 if all promises hold, 1 if one is violated, and 2 after an error.
 #[derive(Parser)]
-#[command(version = labgob::internal::RELEASE)]
+#[command(version)]
 struct Arguments {
     /// The address of the run, or its part after the `#`, in quotes: 'situation=figure-8&break=old-terms'
     link: Plan,

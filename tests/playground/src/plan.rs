@@ -9,12 +9,12 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 /// The end of the longest run, in simulated milliseconds.
-pub const END_MS: u64 = 120_000;
+pub(crate) const END_MS: u64 = 120_000;
 
 /// The largest number of actions in a plan.
-pub const MAX_ACTIONS: usize = 1_000;
+pub(crate) const MAX_ACTIONS: usize = 1_000;
 
-pub const SERVERS: RangeInclusive<usize> = 3..=7;
+pub(crate) const SERVERS: RangeInclusive<usize> = 3..=7;
 
 /// All that determines a run. Its text has a setting or an action on each line, and times are in milliseconds.
 ///
@@ -183,7 +183,7 @@ fn is_action(line: &str) -> bool {
     line.starts_with(|it: char| it.is_ascii_digit())
 }
 
-pub fn words(line: &str) -> Vec<&str> {
+pub(crate) fn words(line: &str) -> Vec<&str> {
     line.split(|it: char| it.is_whitespace() || it == '=' || it == ':')
         .filter(|it| !it.is_empty())
         .collect()

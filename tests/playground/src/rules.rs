@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// A rule that a run can break.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Rule {
+pub(crate) enum Rule {
     ForgetVote,
     AnyLog,
     NoCheck,
@@ -25,11 +25,11 @@ pub enum Rule {
 }
 
 impl Rule {
-    pub const ALL: [Self; 5] =
+    pub(crate) const ALL: [Self; 5] =
         [Self::ForgetVote, Self::AnyLog, Self::NoCheck, Self::OldTerms, Self::LocalReads];
 
     /// Returns the name in links, what servers do without the rule, where the paper has it, and a situation that needs it.
-    pub fn row(self) -> [&'static str; 4] {
+    pub(crate) fn row(self) -> [&'static str; 4] {
         match self {
             Self::ForgetVote => {
                 ["forget-vote", "Forget the vote in a restart", "figure 2", "two-votes"]
@@ -52,14 +52,14 @@ impl Rule {
         }
     }
 
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         self.row()[0]
     }
 }
 
 /// What a run shares with its Rafts, which are out of reach inside of their servers.
 #[derive(Debug, Default)]
-pub struct Controls {
+pub(crate) struct Controls {
     pub broken: BTreeSet<Rule>,
     /// Whether the next server that wakes up finds its election timer expired.
     pub is_timeout: Cell<bool>,
@@ -97,7 +97,7 @@ macro_rules! pass_on {
 
 /// Any Raft, whose election timer a run can fire: its clock then jumps ahead by the longest timeout.
 #[derive(Clone)]
-pub struct Hurried<R> {
+pub(crate) struct Hurried<R> {
     raft: R,
     controls: Rc<Controls>,
     jump: Duration,

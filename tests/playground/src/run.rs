@@ -46,7 +46,7 @@ enum Cluster {
 }
 
 /// A message that is on its way.
-pub struct Flight {
+pub(crate) struct Flight {
     pub from: NodeId,
     pub to: NodeId,
     pub sent: SimTime,
@@ -56,7 +56,7 @@ pub struct Flight {
 
 /// The messages that were sent within the last [`DELAY_MS`].
 #[derive(Clone, Default)]
-pub struct Flights(pub Rc<RefCell<VecDeque<Flight>>>);
+pub(crate) struct Flights(pub Rc<RefCell<VecDeque<Flight>>>);
 
 impl StepObserver for Flights {
     fn after(&mut self, world: &World<Node>, from: NodeId) -> Outcome {

@@ -5,15 +5,15 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// How long each message takes, in milliseconds. It never varies, so a story is the same with every seed.
-pub const DELAY_MS: u64 = 20;
+pub(crate) const DELAY_MS: u64 = 20;
 
 /// The numbers of the sharded store's groups, and how many shards it has.
-pub const GROUPS: RangeInclusive<u64> = 1..=2;
-pub const SHARDS: u16 = 4;
+pub(crate) const GROUPS: RangeInclusive<u64> = 1..=2;
+pub(crate) const SHARDS: u16 = 4;
 
 /// A cluster with a story.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Situation {
+pub(crate) struct Situation {
     pub name: &'static str,
     pub title: &'static str,
     /// The number of servers. Only a situation without a story can have another one.
@@ -24,7 +24,7 @@ pub struct Situation {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     Plain,
     /// Leaders send one entry at a time, and election timers leave time for the story.
     Slow,
@@ -34,7 +34,7 @@ pub enum Kind {
 }
 
 impl Situation {
-    pub fn config(&self) -> rsm::Config {
+    pub(crate) fn config(&self) -> rsm::Config {
         let ms = Duration::from_millis;
         let mut raft = raft::Config { retry: ms(100), ..raft::Config::default() };
         if self.kind == Kind::Slow {
@@ -45,7 +45,7 @@ impl Situation {
     }
 }
 
-pub const SITUATIONS: [Situation; 9] = [
+pub(crate) const SITUATIONS: [Situation; 9] = [
     Situation { name: "election", title: "A first election", servers: 5, kind: Kind::Plain, story: "" },
     Situation {
         name: "split-vote",

@@ -7,6 +7,7 @@
 //! The tests need Chromium, on the `PATH` or named by `LAB_CHROMIUM`. They print how fast the page is. `STORM_CLICKS` sets the number
 //! of random clicks.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
 #![cfg(unix)]
 
 #[path = "../../lab/tests/viewer/browser.rs"]
@@ -165,7 +166,7 @@ fn clicks_and_keys_make_a_link_that_gives_the_same_run() {
 #[test]
 fn the_page_shows_its_version_and_leads_to_the_labs() {
     let mut page = open("#until=0");
-    assert!(page.text("$('h1').innerText").ends_with(labgob::internal::RELEASE));
+    assert!(page.text("$('h1').innerText").ends_with(env!("CARGO_PKG_VERSION")));
     click(&mut page, "#labs");
     let link = page.text("$('dialog[open] a').getAttribute('href')");
     assert!(playground().with_file_name(&link).join("SUMMARY.md").is_file(), "{link}");

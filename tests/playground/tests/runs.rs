@@ -214,7 +214,7 @@ fn the_built_page_has_the_present_files_and_is_small() {
     ];
     for path in own.chain(shared.map(|it| folder.join(it))) {
         let text = std::fs::read_to_string(&path).unwrap();
-        let text = text.replace("{{version}}", labgob::internal::RELEASE);
+        let text = text.replace("{{version}}", env!("CARGO_PKG_VERSION"));
         assert!(page.contains(&text), "{} has changed: run tests/playground/build", path.display());
     }
     assert!(page.len() < 2_000_000, "the page has {} bytes", page.len());

@@ -7,18 +7,18 @@ use std::fmt;
 use std::ops::Deref;
 use std::time::Duration;
 
-pub const NODES: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
+pub(crate) const NODES: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
 
-pub fn peers(me: NodeId) -> impl Iterator<Item = NodeId> {
+pub(crate) fn peers(me: NodeId) -> impl Iterator<Item = NodeId> {
     NODES.into_iter().filter(move |it| *it != me)
 }
 
-pub const fn ms(millis: u64) -> Duration {
+pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
 /// Returns the saved state, or the default on a new disk.
-pub fn load<T: DeserializeOwned + Default>(disk: &dyn Persister) -> T {
+pub(crate) fn load<T: DeserializeOwned + Default>(disk: &dyn Persister) -> T {
     match disk.state() {
         [] => T::default(),
         saved => labgob::decode(saved).expect("the node has saved this type"),
@@ -26,7 +26,7 @@ pub fn load<T: DeserializeOwned + Default>(disk: &dyn Persister) -> T {
 }
 
 /// Counts a boot in the disk's state, and returns its number, from 1.
-pub fn count_boot(disk: &mut dyn Persister) -> u64 {
+pub(crate) fn count_boot(disk: &mut dyn Persister) -> u64 {
     let boots = load::<u64>(disk) + 1;
     disk.save_state(&labgob::encode(&boots));
     boots
@@ -34,7 +34,7 @@ pub fn count_boot(disk: &mut dyn Persister) -> u64 {
 
 /// An entry of a log. It needs no data, because its epoch (or term) and index identify it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Entry {
+pub(crate) struct Entry {
     pub epoch: u32,
     pub index: usize,
 }
@@ -46,28 +46,28 @@ impl fmt::Debug for Entry {
 }
 
 /// Returns the last entry, or `0.0` if there is none.
-pub fn last(entries: &[Entry]) -> Entry {
+pub(crate) fn last(entries: &[Entry]) -> Entry {
     entries.last().copied().unwrap_or_default()
 }
 
 /// The disk's log, with a copy in memory. Indexes count from 1.
-pub struct Log(Vec<Entry>);
+pub(crate) struct Log(Vec<Entry>);
 
 impl Log {
-    pub fn load(disk: &dyn Persister) -> Self {
+    pub(crate) fn load(disk: &dyn Persister) -> Self {
         let decode = |index| labgob::decode(disk.record(index)).expect("`merge` has written it");
         Self(disk.log().map(decode).collect())
     }
 
     /// Appends a new entry, and returns it.
-    pub fn create(&mut self, disk: &mut dyn Persister, epoch: u32) -> Entry {
+    pub(crate) fn create(&mut self, disk: &mut dyn Persister, epoch: u32) -> Entry {
         let entry = Entry { epoch, index: self.len() + 1 };
         self.merge(disk, &[entry]);
         entry
     }
 
     /// Writes each entry that the log lacks. A conflict drops the rest of the log.
-    pub fn merge(&mut self, disk: &mut dyn Persister, entries: &[Entry]) {
+    pub(crate) fn merge(&mut self, disk: &mut dyn Persister, entries: &[Entry]) {
         for entry in entries {
             if self.get(entry.index - 1) != Some(entry) {
                 disk.append(entry.index as u64, &labgob::encode(entry));
@@ -77,7 +77,7 @@ impl Log {
         }
     }
 
-    pub fn truncate(&mut self, disk: &mut dyn Persister, len: usize) {
+    pub(crate) fn truncate(&mut self, disk: &mut dyn Persister, len: usize) {
         if len < self.len() {
             disk.truncate(len as u64 + 1);
             self.0.truncate(len);
@@ -85,11 +85,11 @@ impl Log {
     }
 
     /// Returns at most the first `len` entries.
-    pub fn prefix(&self, len: usize) -> &[Entry] {
+    pub(crate) fn prefix(&self, len: usize) -> &[Entry] {
         self.get(..len).unwrap_or(self)
     }
 
-    pub fn after(&self, index: usize) -> Vec<Entry> {
+    pub(crate) fn after(&self, index: usize) -> Vec<Entry> {
         self.get(index..).unwrap_or_default().to_vec()
     }
 }
@@ -103,7 +103,7 @@ impl Deref for Log {
 }
 
 /// Returns the property that no two entries are ever committed at one index.
-pub fn commits_agree<P: Process>(
+pub(crate) fn commits_agree<P: Process>(
     committed: fn(&P) -> &[Entry],
 ) -> impl FnMut(&World<P>) -> Result<(), String> + Clone {
     let mut firsts = Vec::new();
@@ -126,7 +126,7 @@ pub fn commits_agree<P: Process>(
 }
 
 /// Returns the property that more entries are committed than at its first call.
-pub fn commits_grow<P: Process>(
+pub(crate) fn commits_grow<P: Process>(
     committed: fn(&P) -> &[Entry],
 ) -> impl FnMut(&World<P>) -> Result<(), String> + Clone {
     let mut after_faults = None;

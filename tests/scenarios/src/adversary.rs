@@ -21,7 +21,7 @@
 mod executor;
 mod load;
 mod moves;
-pub mod service;
+pub(crate) mod service;
 mod step;
 mod story;
 mod tap;
@@ -55,7 +55,7 @@ const SEARCH_STEPS: u64 = 1_500_000;
 const SHRINK_STEPS: u64 = 1_000_000;
 
 /// Makes a single run. It is the script of the scenario, for which [`run`] makes many.
-pub async fn one_run<C: Testbed>(lab: Script<C>, subject: Subject<C>) -> Outcome {
+pub(crate) async fn one_run<C: Testbed>(lab: Script<C>, subject: Subject<C>) -> Outcome {
     let load = Load::draw(lab.simulation().world().seed(), &[None]);
     script(lab, subject, Rc::new(load), None, Rc::default()).await
 }
@@ -87,7 +87,7 @@ async fn script<C: Testbed>(
 
 /// Makes all runs of one seed. Returns the report of a failure, or else the sums of all runs with
 /// the trace of the last.
-pub fn run<C: Testbed>(
+pub(crate) fn run<C: Testbed>(
     scenario: Scenario,
     subject: Subject<C>,
     implementation: C::Implementation,

@@ -144,14 +144,12 @@ const EXTRA_PARTS: [(&str, &str); 3] = [
 ];
 
 /// Returns the part that `4ax`, `replicasx` or `controllersx` extends, and any other part itself.
-/// Added in version 0.6.0.
 pub fn base_of(part: &str) -> &str {
     let is_extra = EXTRA_PARTS.iter().any(|(name, _)| *name == part);
     if is_extra { part.trim_end_matches('x') } else { part }
 }
 
 /// Returns whether a scenario is a lab's adversary, which makes many short runs with each seed.
-/// Added in version 0.7.0.
 pub fn is_adversary(scenario: &str) -> bool {
     scenario.starts_with("adversary_")
 }

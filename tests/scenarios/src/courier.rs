@@ -5,14 +5,14 @@ use harness::script::Script;
 use labrpc::{HeldMessage, NodeId};
 
 /// Holds the messages on some links, until a script takes them.
-pub struct Courier<C> {
+pub(crate) struct Courier<C> {
     lab: Script<C>,
     links: Vec<(NodeId, NodeId)>,
 }
 
 impl<C: Testbed> Courier<C> {
     /// Holds all messages between nodes on different sides.
-    pub fn between(lab: &Script<C>, sides: &[Vec<NodeId>]) -> Self {
+    pub(crate) fn between(lab: &Script<C>, sides: &[Vec<NodeId>]) -> Self {
         let mut links = Vec::new();
         for side in sides {
             for &from in side {
@@ -28,7 +28,7 @@ impl<C: Testbed> Courier<C> {
     }
 
     /// Takes the messages that are held. They are lost unless the script delivers them.
-    pub fn take(&self) -> Vec<HeldMessage> {
+    pub(crate) fn take(&self) -> Vec<HeldMessage> {
         let mut messages = Vec::new();
         self.lab.world(|world| {
             for &(from, to) in &self.links {
@@ -39,14 +39,14 @@ impl<C: Testbed> Courier<C> {
     }
 
     /// Delivers messages now. That can be repeated.
-    pub fn deliver(&self, messages: &[HeldMessage]) {
+    pub(crate) fn deliver(&self, messages: &[HeldMessage]) {
         for message in messages {
             self.lab.deliver_held(message);
         }
     }
 
     /// Gives the links back to the network, with the messages that they hold.
-    pub fn release(self) {
+    pub(crate) fn release(self) {
         for (from, to) in self.links {
             self.lab.world(|world| world.unclog(from, to));
         }

@@ -14,21 +14,15 @@
 //! [written](FuzzCase::to_json) to a file and edited. If the run fails, the case can be
 //! [shrunk](shrink::shrink) to a smaller one that still fails.
 
-mod draw;
+pub(crate) mod draw;
 pub mod events;
-#[cfg(feature = "reference")]
-mod groups;
 mod json;
-mod kv;
+pub(crate) mod kv;
 mod kvsrv;
 mod master;
-#[cfg(feature = "reference")]
-mod members;
 mod patterns;
-mod phases;
+pub(crate) mod phases;
 mod raft;
-#[cfg(feature = "reference")]
-mod server;
 mod shards;
 pub mod shrink;
 mod subject;
@@ -40,6 +34,8 @@ pub use json::InvalidCase;
 pub use kvsrv::Topic;
 pub use subject::{AnyCase, CaseRunner, Subject};
 
+#[cfg(feature = "reference")]
+use crate::store::fuzz::{groups, members, server};
 #[cfg(not(feature = "reference"))]
 use {without_server as groups, without_server as members, without_server as server};
 
@@ -192,22 +188,22 @@ fn is_zero(number: &usize) -> bool {
 }
 
 impl FuzzCase {
-    fn clusters(&self) -> usize {
+    pub(crate) fn clusters(&self) -> usize {
         1 + self.groups
     }
 
     /// Returns the servers of a cluster.
-    fn servers_of(&self, cluster: usize) -> Vec<NodeId> {
+    pub(crate) fn servers_of(&self, cluster: usize) -> Vec<NodeId> {
         let first = cluster * self.servers;
         (first..first + self.servers).map(|node| NodeId::new(node as u16)).collect()
     }
 
-    fn all_servers(&self) -> Vec<NodeId> {
+    pub(crate) fn all_servers(&self) -> Vec<NodeId> {
         (0..self.clusters()).flat_map(|cluster| self.servers_of(cluster)).collect()
     }
 
     /// Returns the number of nodes in the phase with faults. The clients of a Raft are not nodes.
-    fn nodes(&self) -> usize {
+    pub(crate) fn nodes(&self) -> usize {
         self.servers * self.clusters()
             + match self.system {
                 System::Raft => 0,
@@ -217,7 +213,7 @@ impl FuzzCase {
             }
     }
 
-    fn raft_config(&self) -> ::raft::Config {
+    pub(crate) fn raft_config(&self) -> ::raft::Config {
         ::raft::Config {
             max_entries: self.max_entries,
             max_in_flight: self.max_in_flight,
@@ -229,20 +225,20 @@ impl FuzzCase {
         }
     }
 
-    fn rsm_config(&self) -> rsm::Config {
+    pub(crate) fn rsm_config(&self) -> rsm::Config {
         rsm::Config { raft: self.raft_config(), max_raft_state: self.snapshots, reads: self.reads }
     }
 
-    fn fault_phase(&self) -> Duration {
+    pub(crate) fn fault_phase(&self) -> Duration {
         Duration::from_millis(self.fault_phase_ms)
     }
 
-    fn recovery_limit(&self) -> Duration {
+    pub(crate) fn recovery_limit(&self) -> Duration {
         Duration::from_millis(self.recovery_limit_ms)
     }
 
     /// Returns limits that stop a simulation that would never end.
-    fn limits(&self) -> Limits {
+    pub(crate) fn limits(&self) -> Limits {
         let time = self.fault_phase() + self.recovery_limit() * 2 + Duration::from_secs(10);
         Limits { time, steps: 5_000_000, rate: u64::MAX }
     }

@@ -28,4 +28,6 @@ mod random;
 pub mod scale;
 #[cfg(any(feature = "lab3", feature = "lab4a"))]
 mod search;
+#[cfg(feature = "reference")]
+pub mod store;
 pub mod suites;

@@ -79,7 +79,7 @@ pub fn of(scenario: &str) -> Option<Points> {
             kvsrv::controllersx::POINTS,
         ],
         #[cfg(feature = "reference")]
-        &[part_server::POINTS, part_server::groups::POINTS],
+        &[crate::store::suites::POINTS, crate::store::suites::groups::POINTS],
     ];
     let mut graded = labs.iter().copied().flatten().copied().flatten();
     graded.find(|(name, _)| *name == scenario).map(|(_, points)| *points)

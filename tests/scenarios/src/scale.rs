@@ -16,9 +16,6 @@
 //! the throughput is steady. All figures are in simulated time, so they are the same on every
 //! machine.
 
-#[cfg(feature = "reference")]
-pub mod server;
-
 use crate::load::result_of;
 use harness::run::Testbed;
 use harness::script::Task;

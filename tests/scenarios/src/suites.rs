@@ -5,7 +5,7 @@
 
 #[cfg(feature = "labs")]
 pub(crate) mod all_labs;
-mod background;
+pub(crate) mod background;
 pub(crate) mod generic;
 pub mod kvsrv;
 #[cfg(feature = "lab2")]
@@ -32,16 +32,14 @@ pub mod part_4ax;
 pub mod part_4b;
 #[cfg(feature = "lab4b")]
 pub mod part_4x;
-#[cfg(feature = "reference")]
-pub mod part_server;
 #[cfg(feature = "lab2")]
 mod raft_snapshots;
 #[cfg(any(feature = "lab3", feature = "lab4a", feature = "rsm", feature = "moves"))]
 pub(crate) mod sessions;
 
-pub use harness::scenario::{Scenario, ScenarioScript};
 #[cfg(feature = "reference")]
-pub use part_server::scenarios as server;
+pub use crate::store::suites::scenarios as server;
+pub use harness::scenario::{Scenario, ScenarioScript};
 #[cfg(feature = "lab3")]
 pub use {kv_lab::lab3, part_3x::scenarios as lab3x};
 #[cfg(feature = "lab2")]
@@ -72,6 +70,7 @@ macro_rules! scenarios {
             [$($go:tt)*] $about:literal $(=> $script:ident $args:tt)?;
     )*) => {
         /// Returns the scenarios of this part.
+        #[allow(unreachable_pub, reason = "some parts are private")]
         pub fn scenarios() -> Vec<$crate::suites::ScenarioScript<$testbed>> {
             vec![$($crate::suites::ScenarioScript {
                 scenario: $crate::suites::Scenario {

@@ -4,7 +4,7 @@
 
 pub mod appends;
 pub mod deadline;
-#[cfg(feature = "encoding")]
+#[cfg(feature = "properties")]
 pub mod encoding;
 pub mod long;
 #[cfg(feature = "manual")]

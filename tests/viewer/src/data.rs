@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 /// A run. Times are in nanoseconds. Each text is stored once, in a table such as `texts`.
 /// Everywhere else, a number gives its position in the table.
 #[derive(Serialize)]
-pub struct Data<'a> {
+pub(crate) struct Data<'a> {
     title: &'a str,
     about: &'a str,
     /// A string, because JavaScript's numbers are exact only up to 53 bits.
@@ -62,7 +62,7 @@ struct Records {
 }
 
 impl<'a> Data<'a> {
-    pub fn of(page: &'a Page<'a>, marks: &'a [Mark]) -> Self {
+    pub(crate) fn of(page: &'a Page<'a>, marks: &'a [Mark]) -> Self {
         let mut tables = Tables::default();
         let records = tables.records(page);
         let end = (page.duration.as_nanos() as u64).max(1); // The page divides by it.

@@ -19,7 +19,7 @@ const SETTINGS: [(&str, &str); 4] = [
 /// A fault that lasts for some time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Fault {
+pub(crate) enum Fault {
     /// The node has crashed.
     Down,
     /// The node is paused: it keeps its state, but handles no messages and doesn't wake up.
@@ -34,7 +34,7 @@ pub enum Fault {
 
 /// A period in which a node had a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct FaultPeriod {
+pub(crate) struct FaultPeriod {
     pub node: usize,
     pub fault: Fault,
     /// The start, in nanoseconds.
@@ -45,7 +45,7 @@ pub struct FaultPeriod {
 }
 
 /// Derives the fault periods from a trace.
-pub struct FaultTracker {
+pub(crate) struct FaultTracker {
     /// For each node, the other servers of its cluster. For a client, all servers.
     peers: Vec<Vec<usize>>,
     cut: BTreeSet<(usize, usize)>,
@@ -60,7 +60,7 @@ pub struct FaultTracker {
 
 impl FaultTracker {
     /// Returns the fault periods of a run that ended at `end`, in nanoseconds.
-    pub fn periods(trace: &[&Record], lanes: &[Lane], end: u64) -> Vec<FaultPeriod> {
+    pub(crate) fn periods(trace: &[&Record], lanes: &[Lane], end: u64) -> Vec<FaultPeriod> {
         let mut tracker = Self::new(lanes);
         for record in trace {
             tracker.on_record(record);

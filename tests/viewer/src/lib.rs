@@ -59,7 +59,7 @@ pub fn write_html<P: Process>(world: &World<P>, path: impl AsRef<Path>) -> io::R
 }
 
 /// Returns the argument for [`on_failure`](labrpc::Simulation::on_failure) that draws the failing
-/// run in this file. Added in version 0.6.0.
+/// run in this file.
 ///
 /// ```
 /// # let path = std::env::temp_dir().join(format!("failure-{}.html", std::process::id()));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the sender, the receiver, the send time and the text of each message that the network
 /// delivered twice.
-pub fn duplicated_messages<'a>(
+pub(crate) fn duplicated_messages<'a>(
     trace: &[&'a Record],
 ) -> BTreeSet<(NodeId, NodeId, SimTime, &'a str)> {
     let duplicate = |record: &&'a Record| match &record.event {
@@ -19,13 +19,13 @@ pub fn duplicated_messages<'a>(
 ///
 /// A variant can contain another enum. If the trace has both `Vote(Yes)` and `Vote(No)`, these are
 /// two kinds. A name that never varies, such as `TxId`, is left out.
-pub struct Kinds<'a> {
+pub(crate) struct Kinds<'a> {
     /// The names that occur inside each outer name.
     inner: BTreeMap<&'a str, BTreeSet<Option<&'a str>>>,
 }
 
 impl<'a> Kinds<'a> {
-    pub fn of(trace: &[&'a Record]) -> Self {
+    pub(crate) fn of(trace: &[&'a Record]) -> Self {
         let mut inner: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for record in trace {
             if let Event::Deliver { message, .. } | Event::Drop { message, .. } = &record.event {
@@ -37,7 +37,7 @@ impl<'a> Kinds<'a> {
     }
 
     /// Returns the kind of a message in the trace.
-    pub fn name(&self, message: &str) -> String {
+    pub(crate) fn name(&self, message: &str) -> String {
         match names(message) {
             ("", _) => "message".to_string(),
             (name, Some(within)) if self.inner[name].len() > 1 => format!("{name} {within}"),
@@ -69,19 +69,19 @@ fn split_name(text: &str) -> (&str, &str) {
 
 /// Numbers names in the order of their first use, and counts the uses.
 #[derive(Default)]
-pub struct NameTable {
+pub(crate) struct NameTable {
     numbers: BTreeMap<String, usize>,
     pub names: Vec<(String, u64)>,
 }
 
 impl NameTable {
     /// Returns the names without the counts.
-    pub fn into_names(self) -> Vec<String> {
+    pub(crate) fn into_names(self) -> Vec<String> {
         self.names.into_iter().map(|(name, _)| name).collect()
     }
 
     /// Returns the number of a name, and counts this use.
-    pub fn number(&mut self, name: &str) -> usize {
+    pub(crate) fn number(&mut self, name: &str) -> usize {
         let next = self.names.len();
         let number = *self.numbers.entry(name.to_string()).or_insert(next);
         if number == next {

@@ -127,8 +127,7 @@ pub struct Call<'a> {
     pub is_read: bool,
 }
 
-/// An operation that explains a failure, by its position in [`Page::calls`]. Added in version
-/// 0.7.0.
+/// An operation that explains a failure, by its position in [`Page::calls`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", content = "call")]
 #[non_exhaustive]
@@ -210,7 +209,7 @@ impl<'a> Page<'a> {
     }
 
     /// Creates the page of a [simulation](labrpc::Simulation::on_failure) that has failed. It opens
-    /// at the failure. Added in version 0.6.0.
+    /// at the failure.
     pub fn of_failure<P: Process>(world: &'a World<P>, failure: &simulation::Failure) -> Self {
         let (property, facts) = (failure.property.clone(), failure.reason.clone());
         let (event, at) = match world.trace().records().find(|it| it.number == failure.event) {
@@ -230,8 +229,7 @@ impl<'a> Page<'a> {
     }
 
     /// Returns the page as HTML, with marked operations whose clients get the first lanes. The page
-    /// of a failure opens at the first mark. Ignores marks of operations that don't exist. Added in
-    /// version 0.7.0.
+    /// of a failure opens at the first mark. Ignores marks of operations that don't exist.
     pub fn html_with_marks(&self, marks: &[Mark]) -> String {
         let data = serde_json::to_string(&Data::of(self, marks)).expect("the data is valid JSON");
         let seed = self.seed.map(|seed| format!(", seed {seed}")).unwrap_or_default();

@@ -46,7 +46,7 @@ pub(crate) struct Progress {
 }
 
 impl<S: Service> Calls<S> {
-    pub fn next_id(&self) -> u64 {
+    pub(crate) fn next_id(&self) -> u64 {
         self.history.operations().len() as u64 + 1
     }
 

@@ -1,5 +1,5 @@
 //! Ready clients for a [`Simulation`]. They call a [`Service`] at its nodes, as a program calls a
-//! library, and their history is checked for linearizability. Added in version 0.7.0.
+//! library, and their history is checked for linearizability.
 //!
 //! ```
 //! use labrpc::{Context, Instant, NodeId, Process};

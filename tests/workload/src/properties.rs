@@ -9,7 +9,7 @@ fn shared<S: Service>(world: &WorldOf<S>) -> Option<&Shared<S>> {
     world.processes_of::<WithClients<S>>().next().map(|it| &*it.shared)
 }
 
-pub fn is_linearizable<S: Service>(world: &WorldOf<S>) -> Result<(), String> {
+pub(crate) fn is_linearizable<S: Service>(world: &WorldOf<S>) -> Result<(), String> {
     // At the end of a run, this fails `has_new_answers`.
     let Some(shared) = shared::<S>(world) else { return Ok(()) };
     let workload = &shared.workload;
@@ -31,14 +31,14 @@ pub fn is_linearizable<S: Service>(world: &WorldOf<S>) -> Result<(), String> {
 }
 
 /// It is a property of its own, so that a violation is never shrunk to an undecided history.
-pub fn is_decided<S: Service>(world: &WorldOf<S>) -> Result<(), String> {
+pub(crate) fn is_decided<S: Service>(world: &WorldOf<S>) -> Result<(), String> {
     match shared::<S>(world).and_then(|it| it.calls.borrow().undecided.clone()) {
         Some(why) => Err(format!("{why}. Make calls at fewer nodes, or set a longer `interval`")),
         None => Ok(()),
     }
 }
 
-pub fn has_new_answers<S: Service>()
+pub(crate) fn has_new_answers<S: Service>()
 -> impl FnMut(&WorldOf<S>) -> Result<(), &'static str> + Clone + Sync {
     let mut first_new = None;
     move |world| {

@@ -72,14 +72,14 @@ impl<S> Default for TrialLoad<S> {
 }
 
 impl<S: Hosted> TrialLoad<S> {
-    pub fn new(initial: &S) -> Self {
+    pub(crate) fn new(initial: &S) -> Self {
         let initial = S::checks_encoding().then(|| initial.clone());
         let saved = initial.as_ref().and_then(saved);
         Self { initial: initial.map(|it| (it, saved)), ..Self::default() }
     }
 
     /// Returns whether the part that `saving` has just made can be loaded.
-    pub fn accepts(&mut self, saving: &S, part: &[u8], is_first: bool) -> bool {
+    pub(crate) fn accepts(&mut self, saving: &S, part: &[u8], is_first: bool) -> bool {
         // Such a service checks its parts, and logs the reason.
         if let Some(why) = saving.save_error() {
             self.error = Some(why.into());
@@ -113,7 +113,7 @@ impl<S: Hosted> TrialLoad<S> {
     }
 
     /// Notes that all parts are loaded.
-    pub fn finish(&mut self) {
+    pub(crate) fn finish(&mut self) {
         (self.loaded, self.error) = (None, None);
     }
 }

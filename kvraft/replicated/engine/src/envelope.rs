@@ -94,7 +94,7 @@ impl Envelope {
     pub const UNITS: u32 = 13;
 
     /// A message in which a [paced](super::Gateway::pace) leader tells how long its entries take:
-    /// see `pace.rs` of `kvraft-host`. It needs no level. Added in version 0.8.0.
+    /// see `pace.rs` of `kvraft-host`. It needs no level.
     pub const LOAD: u32 = 14;
 
     /// A message in which servers compare their clocks: see `driver/clocks.rs` of `kvraft-redis`.

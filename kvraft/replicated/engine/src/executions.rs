@@ -59,7 +59,7 @@ pub struct ExecutionResults<O, T> {
 
 /// What a leader remembers of the executions in its term.
 #[derive(Clone, Debug, Default)]
-pub struct Executions {
+pub(crate) struct Executions {
     /// When effects were last given up, because the servers lacked their level.
     level_failed_at: Option<Instant>,
     /// An entry whose commit the followers must hear of at once, because their clients may wait for
@@ -69,33 +69,33 @@ pub struct Executions {
 
 impl Executions {
     /// Notes that the servers haven't got ready for a level, as when one can't mark its disk.
-    pub fn on_level_failed(&mut self, now: Instant) {
+    pub(crate) fn on_level_failed(&mut self, now: Instant) {
         self.level_failed_at = Some(now);
     }
 
     /// Returns whether that has happened lately, so that writes shouldn't wait for it again.
-    pub fn has_level_failed(&self, now: Instant) -> bool {
+    pub(crate) fn has_level_failed(&self, now: Instant) -> bool {
         self.level_failed_at.is_some_and(|at| now < at + LEVEL_PAUSE)
     }
 
     /// Returns the entry whose commit the followers must hear of at once.
-    pub fn urgent(&self) -> Option<Index> {
+    pub(crate) fn urgent(&self) -> Option<Index> {
         self.urgent
     }
 
     /// Notes that the effects of a write are in this entry.
-    pub fn on_proposed(&mut self, index: Index) {
+    pub(crate) fn on_proposed(&mut self, index: Index) {
         self.urgent = Some(index);
     }
 
     /// Notes that a follower waits for an applied entry. The commit of a later entry tells it, too.
-    pub fn on_awaited(&mut self, applied: Index) {
+    pub(crate) fn on_awaited(&mut self, applied: Index) {
         self.urgent.get_or_insert(applied);
     }
 
     /// Returns whether to announce the commit now, once for each urgent entry.
     #[inline]
-    pub fn take_announcement(&mut self, applied: Index) -> bool {
+    pub(crate) fn take_announcement(&mut self, applied: Index) -> bool {
         let is_due = self.urgent.is_some_and(|urgent| urgent <= applied);
         if is_due {
             self.urgent = None;

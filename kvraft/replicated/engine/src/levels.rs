@@ -49,7 +49,7 @@ type Cx<'a, M, O, T> = Context<'a, Message<M, O, T>>;
 
 /// A server's question about another server's level, or its answer.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Notice {
+pub(crate) struct Notice {
     /// The level of the sender's program.
     program: u16,
     /// The level with which the sender's disk is marked.
@@ -63,14 +63,14 @@ pub struct Notice {
 impl Notice {
     /// Returns the level that this question asks for, if the sender's own disk has it. A leader
     /// marks its disk last, so it uses that level already.
-    pub fn level_in_use(&self) -> Option<u16> {
+    pub(crate) fn level_in_use(&self) -> Option<u16> {
         self.asks.filter(|level| self.disk >= *level)
     }
 }
 
 /// What [`Levels`] needs to know of its own server.
 #[derive(Clone, Copy)]
-pub struct Local {
+pub(crate) struct Local {
     /// The level of the program.
     pub program: u16,
     pub term: Term,
@@ -91,7 +91,7 @@ pub struct Local {
 ///
 /// Recordings contain it without the names of the fields, so these keep their types and order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Levels {
+pub(crate) struct Levels {
     /// The level with which the disk is marked.
     disk: u16,
     /// The highest level that this server has applied, loaded or proposed.
@@ -110,38 +110,38 @@ pub struct Levels {
 
 impl Levels {
     /// Reads the level of the disk, at a start.
-    pub fn new(disk: &dyn Persister) -> Self {
+    pub(crate) fn new(disk: &dyn Persister) -> Self {
         Self { disk: disk.level(), ..Self::default() }
     }
 
     /// Panics if the present state violates an invariant. `program` is the level of this server's
     /// program.
-    pub fn check(&self, program: u16, disk: &dyn Persister) {
+    pub(crate) fn check(&self, program: u16, disk: &dyn Persister) {
         assert_eq!(self.disk, disk.level(), "the disk has another mark");
         assert!(self.disk.max(self.used) <= program, "a program of level {program} has {self:?}");
         assert!(self.others.values().all(|it| it.asks.is_none()), "a question counts in {self:?}");
     }
 
     /// Returns whether this server has asked no other, and nothing is marked.
-    pub fn is_default(&self) -> bool {
+    pub(crate) fn is_default(&self) -> bool {
         self.disk == 0 && self.used == 0 && self.others.is_empty() && self.asked_at.is_none()
     }
 
     /// Returns the highest level that this server has applied, loaded or proposed.
     #[inline]
-    pub fn used(&self) -> u16 {
+    pub(crate) fn used(&self) -> u16 {
         self.used
     }
 
     /// Returns the level with which the disk is marked.
     #[inline]
-    pub fn disk(&self) -> u16 {
+    pub(crate) fn disk(&self) -> u16 {
         self.disk
     }
 
     /// Notes that the server applies an entry or loads a state of this level.
     #[inline]
-    pub fn on_use(&mut self, disk: &mut dyn Persister, level: u16) {
+    pub(crate) fn on_use(&mut self, disk: &mut dyn Persister, level: u16) {
         if level > self.used {
             self.used = level;
             self.mark_disk(disk, level);
@@ -160,12 +160,12 @@ impl Levels {
 
     /// Returns whether another server has answered that its program has a level.
     #[inline]
-    pub fn knows(&self, server: NodeId, level: u16) -> bool {
+    pub(crate) fn knows(&self, server: NodeId, level: u16) -> bool {
         self.others.get(&server).is_some_and(|answer| answer.program >= level)
     }
 
     /// Returns the level of another server's program, if that server has answered.
-    pub fn program_of(&self, server: NodeId) -> Option<u16> {
+    pub(crate) fn program_of(&self, server: NodeId) -> Option<u16> {
         self.others.get(&server).map(|answer| answer.program)
     }
 
@@ -177,7 +177,7 @@ impl Levels {
     }
 
     /// Asks the servers whose programs aren't known to have a level. No disk is marked.
-    pub fn ask_programs<M, O, T>(
+    pub(crate) fn ask_programs<M, O, T>(
         &mut self,
         cx: &mut Cx<'_, M, O, T>,
         local: Local,
@@ -220,7 +220,7 @@ impl Levels {
     }
 
     /// Stores an answer, or answers a question. `program` is the level of this server's program.
-    pub fn on_notice<M, O, T>(
+    pub(crate) fn on_notice<M, O, T>(
         &mut self,
         cx: &mut Cx<'_, M, O, T>,
         program: u16,
@@ -239,7 +239,7 @@ impl Levels {
     }
 
     /// Forgets a server's answers, because it may come back with another program.
-    pub fn on_lost(&mut self, peer: NodeId) {
+    pub(crate) fn on_lost(&mut self, peer: NodeId) {
         self.others.remove(&peer);
         self.unready.remove(&peer);
     }
@@ -248,7 +248,7 @@ impl Levels {
 
     /// Takes the next step towards a level that isn't [used](Self::used) yet. Returns whether the
     /// leader may propose an operation of that level.
-    pub fn prepare<M, O, T>(
+    pub(crate) fn prepare<M, O, T>(
         &mut self,
         cx: &mut Cx<'_, M, O, T>,
         local: Local,
@@ -285,7 +285,11 @@ impl Levels {
     /// 1. An operation times out when only this disk is marked for it.
     /// 2. The others go back to the earlier program, and this server is elected.
     /// 3. It would hold back all entries, and never commit one.
-    pub fn on_elected(&mut self, first: Index, mut unapplied: impl Iterator<Item = Option<u16>>) {
+    pub(crate) fn on_elected(
+        &mut self,
+        first: Index,
+        mut unapplied: impl Iterator<Item = Option<u16>>,
+    ) {
         let may_be_higher = |level: Option<u16>| level.is_none_or(|level| level > self.used);
         let is_unknown = self.disk > self.used && unapplied.any(may_be_higher);
         self.unknown_up_to = if is_unknown { first } else { Index::BEFORE_FIRST };
@@ -299,13 +303,13 @@ impl Levels {
 
     /// Returns whether another server may get this server's entries and state.
     #[inline]
-    pub fn may_get_data(&self, local: Local, server: NodeId) -> bool {
+    pub(crate) fn may_get_data(&self, local: Local, server: NodeId) -> bool {
         self.is_ready(server, self.sent_level(local.applied), local.term)
     }
 
     /// Returns [`may_get_data`](Self::may_get_data), and asks a server that may not to get ready.
     #[inline]
-    pub fn check_receiver<M, O, T>(
+    pub(crate) fn check_receiver<M, O, T>(
         &self,
         cx: &mut Cx<'_, M, O, T>,
         local: Local,
@@ -320,7 +324,7 @@ impl Levels {
 
     /// Notes that another server has answered a message of Raft.
     #[inline]
-    pub fn on_raft_reply(&mut self, local: Local, from: NodeId) {
+    pub(crate) fn on_raft_reply(&mut self, local: Local, from: NodeId) {
         if local.is_leader && !self.may_get_data(local, from) {
             let replies = self.unready.entry(from).or_default();
             *replies = replies.saturating_add(1);
@@ -330,7 +334,7 @@ impl Levels {
     }
 
     /// Returns a server that keeps answering this leader, but doesn't get ready.
-    pub fn outdated(&self) -> Option<NodeId> {
+    pub(crate) fn outdated(&self) -> Option<NodeId> {
         let (server, _) = self.unready.iter().find(|(_, replies)| **replies >= MAX_UNREADY)?;
         Some(*server)
     }

@@ -31,7 +31,7 @@ pub(super) struct Piece {
 
 /// Cuts an encoded command into pieces.
 #[derive(Clone, Debug)]
-pub struct Cutter {
+pub(crate) struct Cutter {
     command: Bytes,
     piece_bytes: usize,
     /// The level of its operation.
@@ -43,22 +43,22 @@ pub struct Cutter {
 }
 
 impl Cutter {
-    pub fn new(command: Vec<u8>, piece_bytes: usize, level: u16) -> Self {
+    pub(crate) fn new(command: Vec<u8>, piece_bytes: usize, level: u16) -> Self {
         assert!(piece_bytes > 0, "empty pieces would never end");
         Self { command: command.into(), piece_bytes, level, offset: 0, last: None }
     }
 
     /// Returns the length of the command.
-    pub fn total(&self) -> usize {
+    pub(crate) fn total(&self) -> usize {
         self.command.len()
     }
 
-    pub fn has_begun(&self) -> bool {
+    pub(crate) fn has_begun(&self) -> bool {
         self.last.is_some()
     }
 
     /// Returns the length of the proposed pieces that follow this entry.
-    pub fn bytes_after(&self, entry: Index) -> usize {
+    pub(crate) fn bytes_after(&self, entry: Index) -> usize {
         let entries = self.last.map_or(0, |last| last.get().saturating_sub(entry.get()));
         self.offset.min(self.piece_bytes.saturating_mul(entries as usize))
     }
@@ -75,7 +75,7 @@ impl Cutter {
     }
 
     /// Notes the entry of that piece. Returns whether it was the last one.
-    pub fn on_proposed(&mut self, entry: Index) -> bool {
+    pub(crate) fn on_proposed(&mut self, entry: Index) -> bool {
         assert!(self.last < Some(entry), "the piece at {entry} follows {:?}", self.last);
         self.last = Some(entry);
         self.offset += self.piece_bytes;
@@ -100,13 +100,13 @@ pub(super) struct EntryReader {
 
 impl EntryReader {
     /// Returns whether no command has begun.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.collected.is_empty()
     }
 
     /// Takes the next entry. Returns its level, and its command unless pieces are missing.
     #[inline]
-    pub fn read<O: DeserializeOwned>(&mut self, entry: &[u8]) -> (u16, Option<Decoded<O>>) {
+    pub(crate) fn read<O: DeserializeOwned>(&mut self, entry: &[u8]) -> (u16, Option<Decoded<O>>) {
         let (level, command) = Mark::ENTRY.split(entry);
         // An empty entry is the no-op of a Raft with `Freedom::NoOp`.
         let command = if entry.is_empty() { Ok(Command::NoOp) } else { labgob::decode(command) };

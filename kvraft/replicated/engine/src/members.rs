@@ -13,7 +13,7 @@
 
 mod planner;
 
-pub use planner::{Decision, Planner, Step, added_servers};
+pub(crate) use planner::{Decision, Planner, Step, added_servers};
 
 use super::change::WaitReason;
 use labrpc::{Instant, NodeId, times};
@@ -33,7 +33,7 @@ const TRANSFER_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A server's answer to a probe. A program that knows no membership changes sends none.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Report {
+pub(crate) struct Report {
     /// How many committed entries its log lacks.
     pub lacks: u64,
     /// Whether it has loaded its state, has applied its log, and may vote.
@@ -49,7 +49,7 @@ pub struct Report {
 /// election as soon as it has the leader's last entry. A late message does no harm: at worst, it
 /// causes one election.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Transfer {
+pub(crate) struct Transfer {
     pub to: NodeId,
     /// The leader's term. In other terms, the transfer means nothing.
     pub term: Term,
@@ -70,7 +70,7 @@ pub struct Transfer {
 ///
 /// Recordings contain it without the names of the fields, so these keep their types and order.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Changes {
+pub(crate) struct Changes {
     /// This server's id, if it isn't one of those with which the cluster began.
     added_as: Option<NodeId>,
     /// Raft's latest membership, or `None` if that has never changed.
@@ -95,12 +95,12 @@ pub struct Changes {
 
 impl Changes {
     /// `servers` are those with which the cluster began. A server that was added knows none.
-    pub fn new(me: NodeId, servers: &[NodeId]) -> Self {
+    pub(crate) fn new(me: NodeId, servers: &[NodeId]) -> Self {
         Self { added_as: servers.is_empty().then_some(me), ..Self::default() }
     }
 
     /// Panics if an invariant is violated. `latest` is Raft's latest membership.
-    pub fn check(&self, latest: Option<&Members>) {
+    pub(crate) fn check(&self, latest: Option<&Members>) {
         assert_eq!(self.list(), latest, "the server doesn't follow Raft's membership");
         for server in self.reported_at.keys() {
             assert!(self.reports.contains_key(server), "the report of {server} is missing");
@@ -111,19 +111,19 @@ impl Changes {
 
     /// Returns this server's id, if it isn't one of those with which the cluster began.
     #[inline]
-    pub fn added_as(&self) -> Option<NodeId> {
+    pub(crate) fn added_as(&self) -> Option<NodeId> {
         self.added_as
     }
 
     /// Returns the latest membership, or `None` if it has never changed.
     #[inline]
-    pub fn list(&self) -> Option<&Members> {
+    pub(crate) fn list(&self) -> Option<&Members> {
         self.list.as_ref()
     }
 
     /// Stores a membership that differs from the last one, and lets a leader look at it `now`.
     /// `others` are the other voters so far. Returns the other voters from now on.
-    pub fn set_list(
+    pub(crate) fn set_list(
         &mut self,
         list: Option<&Members>,
         others: &[NodeId],
@@ -141,35 +141,35 @@ impl Changes {
     }
 
     /// Returns the membership of the snapshot that was fetched last.
-    pub fn fetched_list(&self) -> Option<Members> {
+    pub(crate) fn fetched_list(&self) -> Option<Members> {
         self.fetched_list.clone()
     }
 
     /// Notes that the server begins to fetch a snapshot with this membership.
-    pub fn on_fetch(&mut self, list: Option<Members>) {
+    pub(crate) fn on_fetch(&mut self, list: Option<Members>) {
         self.fetched_list = list;
     }
 
     // ---- reports -----------------------------------------------------------------------------
 
-    pub fn on_report(&mut self, from: NodeId, report: Report, now: Instant) {
+    pub(crate) fn on_report(&mut self, from: NodeId, report: Report, now: Instant) {
         self.reports.insert(from, report);
         self.reported_at.insert(from, now);
     }
 
     /// Stops believing a server's report, because the server may have crashed.
-    pub fn on_lost(&mut self, peer: NodeId) {
+    pub(crate) fn on_lost(&mut self, peer: NodeId) {
         self.reported_at.remove(&peer);
     }
 
     /// Returns a server's report, if that still counts.
-    pub fn report(&self, of: NodeId, now: Instant) -> Option<&Report> {
+    pub(crate) fn report(&self, of: NodeId, now: Instant) -> Option<&Report> {
         let at = *self.reported_at.get(&of)?;
         if now.since(at) < REPORT_LIFETIME { self.reports.get(&of) } else { None }
     }
 
     /// Returns the servers whose reports still count.
-    pub fn reporting(&self, now: Instant) -> Vec<NodeId> {
+    pub(crate) fn reporting(&self, now: Instant) -> Vec<NodeId> {
         self.reports.keys().copied().filter(|id| self.report(*id, now).is_some()).collect()
     }
 
@@ -177,24 +177,24 @@ impl Changes {
 
     /// Returns when a leader takes its next step.
     #[inline]
-    pub fn next_step_at(&self) -> Option<Instant> {
+    pub(crate) fn next_step_at(&self) -> Option<Instant> {
         self.next_at
     }
 
     /// Begins a step for each added server. Call [`end_steps`](Self::end_steps) after the last.
-    pub fn begin_steps(&mut self, now: Instant) {
+    pub(crate) fn begin_steps(&mut self, now: Instant) {
         // The timer is set first, because a step that changes the membership or begins a transfer
         // sets an earlier time.
         self.next_at = Some(now + STEP_INTERVAL);
         self.wait_reasons.clear();
     }
 
-    pub fn set_wait_reason(&mut self, server: NodeId, reason: WaitReason) {
+    pub(crate) fn set_wait_reason(&mut self, server: NodeId, reason: WaitReason) {
         self.wait_reasons.insert(server, reason);
     }
 
     /// Returns whether an added server still waits. If none does, stops the timer.
-    pub fn end_steps(&mut self) -> bool {
+    pub(crate) fn end_steps(&mut self) -> bool {
         if self.wait_reasons.is_empty() {
             self.next_at = None;
         }
@@ -202,31 +202,31 @@ impl Changes {
     }
 
     /// Returns why an added server hadn't taken its place at the last step.
-    pub fn wait_reason(&self, server: NodeId) -> Option<&WaitReason> {
+    pub(crate) fn wait_reason(&self, server: NodeId) -> Option<&WaitReason> {
         self.wait_reasons.get(&server)
     }
 
     // ---- transfers of leadership -------------------------------------------------------------
 
-    pub fn begin_transfer(&mut self, transfer: Transfer, now: Instant) {
+    pub(crate) fn begin_transfer(&mut self, transfer: Transfer, now: Instant) {
         self.transfer = Some(transfer);
         self.next_at = Some(now);
     }
 
     /// Returns the latest transfer in the term in which this server leads. It may be over.
     #[inline]
-    pub fn last_transfer(&self, leading_term: Option<Term>) -> Option<Transfer> {
+    pub(crate) fn last_transfer(&self, leading_term: Option<Term>) -> Option<Transfer> {
         self.transfer.filter(|transfer| Some(transfer.term) == leading_term)
     }
 
     /// Returns whether a transfer is in progress.
     #[inline]
-    pub fn is_transferring(&self, leading_term: Option<Term>, now: Instant) -> bool {
+    pub(crate) fn is_transferring(&self, leading_term: Option<Term>, now: Instant) -> bool {
         self.last_transfer(leading_term).is_some_and(|transfer| now < transfer.until)
     }
 
     /// Returns the transfer in progress, and sets the timer for its next message.
-    pub fn continue_transfer(
+    pub(crate) fn continue_transfer(
         &mut self,
         leading_term: Option<Term>,
         now: Instant,

@@ -187,19 +187,16 @@ impl<S: Hosted> Once<S> {
 
     /// Returns the operation that drops the results of a session, up to that of its finished
     /// operation `seq`. It is a tick under that used number, so the service never gets it.
-    #[doc(hidden)]
     pub fn forget(client: ClientId, seq: Seq) -> Option<OnceOp<S::Op>> {
         Some(OnceOp { session: SessionId { client, since: FORGETS }, seq, op: S::tick()? })
     }
 
     /// Returns whether an operation is one that [`forget`](Self::forget) returns.
-    #[doc(hidden)]
     pub fn is_forget(op: &OnceOp<S::Op>) -> bool {
         op.session.since == FORGETS && op.session != SessionId::OWN && S::is_idempotent(&op.op)
     }
 
     /// Returns whether a result is more than a status or a small count.
-    #[doc(hidden)]
     pub fn can_have_data(result: &S::Reply) -> bool {
         memory::can_have_data(result)
     }

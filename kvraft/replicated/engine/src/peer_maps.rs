@@ -5,14 +5,14 @@ use labrpc::NodeId;
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub fn serialize<T: Serialize, S: Serializer>(
+pub(crate) fn serialize<T: Serialize, S: Serializer>(
     map: &LiteMap<NodeId, T>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(map.iter())
 }
 
-pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+pub(crate) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<LiteMap<NodeId, T>, D::Error> {
     let mut map = LiteMap::new();
@@ -23,17 +23,22 @@ pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 }
 
 /// Does the same for times, as [`labrpc::times`] does.
-pub mod times {
+pub(crate) mod times {
     use super::{Deserializer, LiteMap, NodeId, Serializer};
     use labrpc::Instant;
 
     type Times = LiteMap<NodeId, Instant>;
 
-    pub fn serialize<S: Serializer>(times: &Times, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(
+        times: &Times,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(times.iter().map(|(peer, time)| (peer, time.as_nanos())))
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Times, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Times, D::Error> {
         let mut times = Times::new();
         for (peer, nanos) in super::deserialize(deserializer)? {
             times.insert(peer, Instant::from_nanos(nanos));

@@ -29,7 +29,6 @@ impl Setup {
     }
 
     /// Adds settings on which the steps of the service depend.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn with_service_flags(mut self, flags: u64) -> Self {
@@ -40,7 +39,6 @@ impl Setup {
     }
 
     /// Returns these settings.
-    #[doc(hidden)]
     #[inline]
     pub fn service_flags(&self) -> u64 {
         self.service.split_once(FLAGS).and_then(|(_, flags)| flags.parse().ok()).unwrap_or(0)

@@ -30,7 +30,7 @@ type RequestId = (ClientId, Seq);
 
 /// A request that Raft doesn't know of.
 #[derive(Clone, Debug)]
-pub struct Kept<O> {
+pub(crate) struct Kept<O> {
     /// The sender.
     pub node: NodeId,
     pub request: Request<O>,
@@ -40,12 +40,12 @@ pub struct Kept<O> {
 }
 
 impl<O> Kept<O> {
-    pub fn new(node: NodeId, request: Request<O>, now: Instant) -> Self {
+    pub(crate) fn new(node: NodeId, request: Request<O>, now: Instant) -> Self {
         Self { node, request, since: now, copies: 1 }
     }
 
     /// Replaces the operation, and returns the old one too.
-    pub fn with_op<N>(self, new: N) -> (Kept<N>, O) {
+    pub(crate) fn with_op<N>(self, new: N) -> (Kept<N>, O) {
         let Self { node, request: Request { client, seq, op }, since, copies } = self;
         (Kept { node, request: Request { client, seq, op: new }, since, copies }, op)
     }
@@ -65,7 +65,7 @@ impl<O> Kept<O> {
 
 /// A write whose operation is final, but not completely in the log.
 #[derive(Clone, Debug)]
-pub struct Proposal<S: Hosted> {
+pub(crate) struct Proposal<S: Hosted> {
     pub kept: Kept<()>,
     pub stage: Stage<S::Op>,
     /// Its answer if the disks become full. Without one, its client must retry.
@@ -74,7 +74,7 @@ pub struct Proposal<S: Hosted> {
 
 /// What a [`Proposal`] waits for.
 #[derive(Clone, Debug)]
-pub enum Stage<O> {
+pub(crate) enum Stage<O> {
     /// The servers get ready for the level of these effects.
     Level { effects: O, deadline: Instant },
     /// The [window](super::window) has no space for the next piece.
@@ -82,7 +82,7 @@ pub enum Stage<O> {
 }
 
 /// Whether a request that arrives is the copy of a kept one.
-pub enum Arrival<T> {
+pub(crate) enum Arrival<T> {
     New,
     /// The first copy gets the answer, or has just got it.
     Copy,
@@ -121,7 +121,7 @@ pub enum Arrival<T> {
 /// kept.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
-pub struct Requests<S: Hosted> {
+pub(crate) struct Requests<S: Hosted> {
     /// In the log, or confirming.
     pub at_raft: WaitingClients<S::Op>,
     /// Each with the index that must be applied first.
@@ -169,12 +169,12 @@ impl<S: Hosted> Default for Requests<S> {
 
 impl<S: Hosted> Requests<S> {
     /// Returns how many requests Raft knows of.
-    pub fn count_at_raft(&self) -> usize {
+    pub(crate) fn count_at_raft(&self) -> usize {
         self.at_raft.len() + self.confirmed.len()
     }
 
     /// Returns whether the recorded fields are all that the next steps depend on.
-    pub fn keeps_nothing(&self) -> bool {
+    pub(crate) fn keeps_nothing(&self) -> bool {
         self.copies.is_empty() && self.answered.is_empty() && self.turns.is_idle()
     }
 
@@ -182,7 +182,7 @@ impl<S: Hosted> Requests<S> {
 
     /// Counts a request that is a copy.
     #[inline]
-    pub fn on_arrival(&mut self, new: &Kept<S::Op>) -> Arrival<S::Reply> {
+    pub(crate) fn on_arrival(&mut self, new: &Kept<S::Op>) -> Arrival<S::Reply> {
         if let Some(copies) = self.copies.get_mut(&new.id()) {
             *copies = copies.saturating_add(1);
             return Arrival::Copy;
@@ -209,7 +209,12 @@ impl<S: Hosted> Requests<S> {
     }
 
     /// Notes that an execution has answered a read, or has refused a write.
-    pub fn on_answered<O>(&mut self, kept: &Kept<O>, refusal: Option<&S::Reply>, now: Instant) {
+    pub(crate) fn on_answered<O>(
+        &mut self,
+        kept: &Kept<O>,
+        refusal: Option<&S::Reply>,
+        now: Instant,
+    ) {
         if !kept.is_old(now) {
             return;
         }
@@ -221,7 +226,7 @@ impl<S: Hosted> Requests<S> {
 
     /// Forgets the answered requests whose copies have arrived. It sweeps once in [`COPY_TIME`].
     #[inline]
-    pub fn forget_answered(&mut self, now: Instant) {
+    pub(crate) fn forget_answered(&mut self, now: Instant) {
         if !self.answered.is_empty()
             && self
                 .answered
@@ -233,17 +238,17 @@ impl<S: Hosted> Requests<S> {
     }
 
     /// Notes that a connection broke. The copy of a read must run again, as its answer may be lost.
-    pub fn on_lost(&mut self) {
+    pub(crate) fn on_lost(&mut self) {
         self.answered.retain(|_, (_, refusal)| refusal.is_some());
     }
 
     /// Notes that a server is busy. The gateways keep waiting then, and so do the requests.
-    pub fn on_progress(&mut self, now: Instant) {
+    pub(crate) fn on_progress(&mut self, now: Instant) {
         self.busy_at = Some(now);
     }
 
     /// Notes that this server has had a long step, in which it has read no answers or copies.
-    pub fn on_stall(&mut self, time: Duration) {
+    pub(crate) fn on_stall(&mut self, time: Duration) {
         for (at, _) in self.answered.values_mut() {
             *at = *at + time;
         }
@@ -253,7 +258,7 @@ impl<S: Hosted> Requests<S> {
     }
 
     /// Returns whether a kept request has waited so long that its gateway may repeat it.
-    pub fn has_old(&self, now: Instant) -> bool {
+    pub(crate) fn has_old(&self, now: Instant) -> bool {
         let first_read = self.reads.front().map(|(_, read)| read);
         let first = [self.writes.front(), self.held.front(), first_read];
         first.into_iter().flatten().any(|it| it.is_old(now))
@@ -270,7 +275,7 @@ impl<S: Hosted> Requests<S> {
     }
 
     /// Removes and returns all kept requests, and ends all turns.
-    pub fn take_kept(&mut self) -> impl Iterator<Item = Kept<()>> + use<S> {
+    pub(crate) fn take_kept(&mut self) -> impl Iterator<Item = Kept<()>> + use<S> {
         let Self {
             at_raft, confirmed, turns, held, writes, reads, proposal, copies, answered, ..
         } = mem::take(self);
@@ -282,13 +287,13 @@ impl<S: Hosted> Requests<S> {
     }
 
     /// Returns the senders of the requests that are held, or wait for an execution.
-    pub fn gateways(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn gateways(&self) -> BTreeSet<NodeId> {
         let reads = self.reads.iter().map(|(_, read)| read);
         self.held.iter().chain(&self.writes).chain(reads).map(|it| it.node).collect()
     }
 
     /// Removes and returns such requests of one gateway, and its other reads, unless it wants them.
-    pub fn take_unwanted(
+    pub(crate) fn take_unwanted(
         &mut self,
         from: NodeId,
         wanted: &BTreeSet<RequestId>,
@@ -317,16 +322,16 @@ impl<S: Hosted> Requests<S> {
     // ---- at a turn ---------------------------------------------------------------------------
 
     #[inline]
-    pub fn has_turns(&self) -> bool {
+    pub(crate) fn has_turns(&self) -> bool {
         !self.turns.is_idle()
     }
 
-    pub fn next_turn_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_turn_deadline(&self) -> Option<Instant> {
         self.turns.next_deadline()
     }
 
     /// Keeps a [new](Arrival::New) request that must wait because of a turn. Returns any other.
-    pub fn pass_turns(&mut self, new: Kept<S::Op>, ask: Option<Ask>) -> Option<Kept<S::Op>> {
+    pub(crate) fn pass_turns(&mut self, new: Kept<S::Op>, ask: Option<Ask>) -> Option<Kept<S::Op>> {
         let id = new.id();
         let passed = self.turns.admit::<S>(new, ask);
         if passed.is_none() {
@@ -336,7 +341,7 @@ impl<S: Hosted> Requests<S> {
     }
 
     /// Ends and begins turns. Returns the requests that can go on, in their order.
-    pub fn advance_turns(&mut self, now: Instant) -> Vec<Kept<S::Op>> {
+    pub(crate) fn advance_turns(&mut self, now: Instant) -> Vec<Kept<S::Op>> {
         let mut turns = mem::take(&mut self.turns);
         let ready = turns.advance::<S>(now, self);
         self.turns = turns;
@@ -347,30 +352,30 @@ impl<S: Hosted> Requests<S> {
 
     /// Returns whether writes wait, so that no new request may extend the log.
     #[inline]
-    pub fn has_barrier(&self) -> bool {
+    pub(crate) fn has_barrier(&self) -> bool {
         !self.writes.is_empty() || self.proposal.is_some()
     }
 
     #[inline]
-    pub fn has_held(&self) -> bool {
+    pub(crate) fn has_held(&self) -> bool {
         !self.held.is_empty()
     }
 
-    pub fn hold(&mut self, request: Kept<S::Op>) {
+    pub(crate) fn hold(&mut self, request: Kept<S::Op>) {
         self.drop_lost(request.since);
         if self.enter(request.id(), request.copies) {
             self.held.push_back(request);
         }
     }
 
-    pub fn take_held(&mut self) -> Option<Kept<S::Op>> {
+    pub(crate) fn take_held(&mut self) -> Option<Kept<S::Op>> {
         let held = self.held.pop_front()?;
         Some(self.leave(held))
     }
 
     // ---- writes to run, and their proposals --------------------------------------------------
 
-    pub fn add_write(&mut self, write: Kept<S::Op>) {
+    pub(crate) fn add_write(&mut self, write: Kept<S::Op>) {
         self.drop_lost(write.since);
         if self.enter(write.id(), write.copies) {
             self.writes.push_back(write);
@@ -378,21 +383,21 @@ impl<S: Hosted> Requests<S> {
     }
 
     /// Returns the writes that can be in the next execution.
-    pub fn writes(&self) -> impl Iterator<Item = &S::Op> {
+    pub(crate) fn writes(&self) -> impl Iterator<Item = &S::Op> {
         self.writes.iter().take(MAX_OPERATIONS).map(|write| &write.request.op)
     }
 
-    pub fn take_write(&mut self) -> Option<Kept<S::Op>> {
+    pub(crate) fn take_write(&mut self) -> Option<Kept<S::Op>> {
         let write = self.writes.pop_front()?;
         Some(self.leave(write))
     }
 
     #[inline]
-    pub fn has_proposal(&self) -> bool {
+    pub(crate) fn has_proposal(&self) -> bool {
         self.proposal.is_some()
     }
 
-    pub fn set_proposal(&mut self, proposal: Proposal<S>) {
+    pub(crate) fn set_proposal(&mut self, proposal: Proposal<S>) {
         let id = proposal.kept.id();
         assert!(!self.has_proposal(), "{id:?} would come between the entries of another proposal");
         if self.enter(id, proposal.kept.copies) {
@@ -400,33 +405,33 @@ impl<S: Hosted> Requests<S> {
         }
     }
 
-    pub fn take_proposal(&mut self) -> Option<Proposal<S>> {
+    pub(crate) fn take_proposal(&mut self) -> Option<Proposal<S>> {
         let proposal = self.proposal.take()?;
         Some(Proposal { kept: self.leave(proposal.kept), ..proposal })
     }
 
     // ---- reads -------------------------------------------------------------------------------
 
-    pub fn add_confirmed(&mut self, index: Index, read: WaitingClient<S::Op>) {
+    pub(crate) fn add_confirmed(&mut self, index: Index, read: WaitingClient<S::Op>) {
         self.confirmed.push_back((index, read));
     }
 
     /// Returns whether a confirmed read needs no entry after this one.
     #[inline]
-    pub fn has_confirmed(&self, applied: Index) -> bool {
+    pub(crate) fn has_confirmed(&self, applied: Index) -> bool {
         self.confirmed.front().is_some_and(|(index, _)| *index <= applied)
     }
 
     /// Removes the first confirmed read, which must exist.
     #[inline]
-    pub fn take_confirmed(&mut self, now: Instant) -> Kept<S::Op> {
+    pub(crate) fn take_confirmed(&mut self, now: Instant) -> Kept<S::Op> {
         let (_, first) = self.confirmed.pop_front().expect("there is a confirmed read");
         let WaitingClient { node, client, seq, read } = first;
         Kept::new(node, Request { client, seq, op: read.expect("only reads are confirmed") }, now)
     }
 
     /// Keeps a confirmed read for the first execution after this entry is applied.
-    pub fn add_read(&mut self, after: Index, read: Kept<S::Op>) {
+    pub(crate) fn add_read(&mut self, after: Index, read: Kept<S::Op>) {
         if self.enter(read.id(), read.copies) {
             self.reads.push_back((after, read));
         }
@@ -434,24 +439,24 @@ impl<S: Hosted> Requests<S> {
 
     /// Returns the reads of the next execution, if the entries up to `applied` are applied.
     #[inline]
-    pub fn ready_reads(&self, applied: Index) -> impl Iterator<Item = &S::Op> {
+    pub(crate) fn ready_reads(&self, applied: Index) -> impl Iterator<Item = &S::Op> {
         let ready = self.reads.iter().take_while(move |(after, _)| *after <= applied);
         ready.take(MAX_OPERATIONS).map(|(_, read)| &read.request.op)
     }
 
     /// Returns whether there are [such reads](Self::ready_reads).
     #[inline]
-    pub fn has_ready_read(&self, applied: Index) -> bool {
+    pub(crate) fn has_ready_read(&self, applied: Index) -> bool {
         self.reads.front().is_some_and(|(after, _)| *after <= applied)
     }
 
-    pub fn drop_lost_reads(&mut self, now: Instant) {
+    pub(crate) fn drop_lost_reads(&mut self, now: Instant) {
         while self.reads.front().is_some_and(|(_, it)| it.is_lost(now, self.busy_at)) {
             self.take_read();
         }
     }
 
-    pub fn take_read(&mut self) -> Option<Kept<S::Op>> {
+    pub(crate) fn take_read(&mut self) -> Option<Kept<S::Op>> {
         let (_, read) = self.reads.pop_front()?;
         Some(self.leave(read))
     }

@@ -88,7 +88,7 @@ pub(crate) enum Host {
 impl Host {
     /// Returns whether the server applies entries only when its driver says so.
     #[inline]
-    pub fn is_paced(self) -> bool {
+    pub(crate) fn is_paced(self) -> bool {
         matches!(self, Self::Paced | Self::Program)
     }
 }

@@ -46,7 +46,7 @@ pub fn slot_of(key: &[u8]) -> Slot {
     tag.unwrap_or(key).iter().fold(0, add) % SLOTS
 }
 
-/// Returns the slot in which a whole database lives. Added in version 0.5.0.
+/// Returns the slot in which a whole database lives.
 ///
 /// The slot has the bits of the number in reverse order. So the first databases spread evenly over
 /// any number of groups.

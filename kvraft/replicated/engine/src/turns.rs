@@ -30,7 +30,7 @@ use std::time::Duration;
 
 /// How long a request waits because of turns, at most. No turn is longer. A gateway repeats a
 /// request after half a second.
-pub const MAX_WAIT: Duration = Duration::from_millis(300);
+pub(crate) const MAX_WAIT: Duration = Duration::from_millis(300);
 
 /// How many turns there can be at a time. Each write is compared with all of them.
 const MAX_TURNS: usize = 16;
@@ -90,7 +90,7 @@ fn owner<S: Hosted>(kept: &Kept<S::Op>) -> ClientId {
 }
 
 /// What turns must know of the leader's other requests.
-pub trait Requests {
+pub(crate) trait Requests {
     /// Returns whether a request of this client has no reply yet.
     fn is_under_way(&self, client: ClientId) -> bool;
 
@@ -101,7 +101,7 @@ pub trait Requests {
 /// The turns at a leader, and the requests that wait because of them. Both queues are in the order
 /// of arrival.
 #[derive(Clone, Debug)]
-pub struct Turns<O> {
+pub(crate) struct Turns<O> {
     given: Vec<Turn<O>>,
     asking: VecDeque<(Ask, Kept<O>)>,
     waiting: VecDeque<Kept<O>>,
@@ -115,12 +115,12 @@ impl<O> Default for Turns<O> {
 
 impl<O> Turns<O> {
     #[inline]
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.given.is_empty() && self.asking.is_empty() && self.waiting.is_empty()
     }
 
     /// Iterates over the requests that wait here.
-    pub fn requests(&self) -> impl Iterator<Item = &Kept<O>> {
+    pub(crate) fn requests(&self) -> impl Iterator<Item = &Kept<O>> {
         let beginning = self.given.iter().filter_map(|turn| match &turn.phase {
             Phase::Beginning(request) => Some(request),
             _ => None,
@@ -129,7 +129,7 @@ impl<O> Turns<O> {
     }
 
     /// Ends all turns, and returns the requests.
-    pub fn into_requests(self) -> impl Iterator<Item = Kept<O>> {
+    pub(crate) fn into_requests(self) -> impl Iterator<Item = Kept<O>> {
         let beginning = self.given.into_iter().filter_map(|turn| match turn.phase {
             Phase::Beginning(request) => Some(request),
             _ => None,
@@ -138,7 +138,11 @@ impl<O> Turns<O> {
     }
 
     /// Keeps a request that must wait. Returns any other request.
-    pub fn admit<S: Hosted<Op = O>>(&mut self, kept: Kept<O>, ask: Option<Ask>) -> Option<Kept<O>> {
+    pub(crate) fn admit<S: Hosted<Op = O>>(
+        &mut self,
+        kept: Kept<O>,
+        ask: Option<Ask>,
+    ) -> Option<Kept<O>> {
         let owner = owner::<S>(&kept);
         if let Some(own) = self.given.iter_mut().find(|it| it.owner == owner && it.is_active()) {
             own.client = kept.request.client;
@@ -167,7 +171,7 @@ impl<O> Turns<O> {
     }
 
     /// Ends and begins turns. Returns the requests that can go on, in their order.
-    pub fn advance<S: Hosted<Op = O>>(
+    pub(crate) fn advance<S: Hosted<Op = O>>(
         &mut self,
         now: Instant,
         others: &impl Requests,
@@ -245,7 +249,7 @@ impl<O> Turns<O> {
     }
 
     /// Returns when to call [`advance`](Self::advance) at the latest.
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let first_asking = self.asking.front().map(|(_, kept)| kept);
         let oldest = self.waiting.front().into_iter().chain(first_asking);
         oldest.map(|it| it.since + MAX_WAIT).chain(self.given.iter().map(|it| it.until)).min()

@@ -11,13 +11,13 @@ const RECENT: Duration = Duration::from_millis(3500);
 const PROMPT: Duration = Duration::from_secs(1);
 
 /// Returns whether there is such a time, and it is [recent](RECENT).
-pub fn is_recent(at: Option<&Instant>, now: Instant) -> bool {
+pub(crate) fn is_recent(at: Option<&Instant>, now: Instant) -> bool {
     at.is_some_and(|at| now < *at + RECENT)
 }
 
 /// What a leader knows of the other voters at one moment.
 #[derive(Clone, Copy)]
-pub struct Voters<'a> {
+pub(crate) struct Voters<'a> {
     /// All voters but this server.
     pub others: &'a [NodeId],
     /// When each server last answered a message of Raft. Learners are in here, too.
@@ -29,31 +29,31 @@ pub struct Voters<'a> {
 
 impl Voters<'_> {
     /// Returns whether a server has answered lately.
-    pub fn is_heard(&self, server: NodeId) -> bool {
+    pub(crate) fn is_heard(&self, server: NodeId) -> bool {
         is_recent(self.heard.get(&server), self.now)
     }
 
     /// Returns whether a server has had the time to answer, and hasn't.
-    pub fn is_silent(&self, server: NodeId) -> bool {
+    pub(crate) fn is_silent(&self, server: NodeId) -> bool {
         !is_recent(Some(&self.leading_since), self.now) && !self.is_heard(server)
     }
 
     /// Returns whether a voter has stopped answering, but doesn't count as silent yet.
-    pub fn has_recent_failure(&self) -> bool {
+    pub(crate) fn has_recent_failure(&self) -> bool {
         let mut last_answers = self.others.iter().filter_map(|server| self.heard.get(server));
         last_answers.any(|at| *at + PROMPT <= self.now && self.now < *at + RECENT)
     }
 
     /// Returns whether a majority passes a test, and each voter that may be alive. This server
     /// counts as passing.
-    pub fn are_enough(&self, test: impl Fn(NodeId) -> bool) -> bool {
+    pub(crate) fn are_enough(&self, test: impl Fn(NodeId) -> bool) -> bool {
         let passing = self.others.iter().filter(|id| test(**id)).count();
         let is_majority = 2 * passing >= self.others.len();
         is_majority && self.others.iter().all(|id| test(*id) || self.is_silent(*id))
     }
 
     /// Returns the other voters that fail a test.
-    pub fn failing(&self, test: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+    pub(crate) fn failing(&self, test: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
         self.others.iter().copied().filter(|id| !test(*id)).collect()
     }
 }

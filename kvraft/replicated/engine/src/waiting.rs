@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// The event that a client waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum WaitsFor {
+pub(crate) enum WaitsFor {
     /// This log entry is applied. The index alone is not enough, because a later leader may have
     /// put another command at this index.
     Entry(LogId),
@@ -20,7 +20,7 @@ pub enum WaitsFor {
 
 /// A waiting client.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct WaitingClient<O> {
+pub(crate) struct WaitingClient<O> {
     /// Where to send the reply.
     pub node: NodeId,
     pub client: ClientId,
@@ -31,7 +31,7 @@ pub struct WaitingClient<O> {
 
 /// All waiting clients, with at most one operation each.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct WaitingClients<O> {
+pub(crate) struct WaitingClients<O> {
     by_event: BTreeMap<WaitsFor, WaitingClient<O>>,
     by_client: BTreeMap<ClientId, WaitsFor>,
 }
@@ -46,7 +46,7 @@ impl<O> WaitingClients<O> {
     /// Returns whether a request can be dropped, because its client already waits for the same
     /// operation or a later one. If it waits for the same operation, the reply will go to `node`,
     /// which sent this request.
-    pub fn merge_retry(&mut self, client: ClientId, seq: Seq, node: NodeId) -> bool {
+    pub(crate) fn merge_retry(&mut self, client: ClientId, seq: Seq, node: NodeId) -> bool {
         let waiting = self.by_client.get(&client).and_then(|event| self.by_event.get_mut(event));
         // If the request is newer, the client no longer waits for the earlier operation.
         let Some(waiting) = waiting.filter(|waiting| waiting.seq >= seq) else { return false };
@@ -56,13 +56,13 @@ impl<O> WaitingClients<O> {
         true
     }
 
-    pub fn contains(&self, client: ClientId) -> bool {
+    pub(crate) fn contains(&self, client: ClientId) -> bool {
         self.by_client.contains_key(&client)
     }
 
     /// Adds a client. Of two operations of one client, only the later one waits. The earlier one
     /// can come second: its client has left while it was kept, and another has got its session.
-    pub fn add(&mut self, event: WaitsFor, waiting: WaitingClient<O>) {
+    pub(crate) fn add(&mut self, event: WaitsFor, waiting: WaitingClient<O>) {
         if let Some(before) = self.by_client.insert(waiting.client, event) {
             if self.by_event.get(&before).is_some_and(|it| it.seq >= waiting.seq) {
                 self.by_client.insert(waiting.client, before);
@@ -74,7 +74,7 @@ impl<O> WaitingClients<O> {
     }
 
     /// Removes and returns the client that waits for an event.
-    pub fn take(&mut self, event: WaitsFor) -> Option<WaitingClient<O>> {
+    pub(crate) fn take(&mut self, event: WaitsFor) -> Option<WaitingClient<O>> {
         let waiting = self.by_event.remove(&event)?;
         self.by_client.remove(&waiting.client);
         Some(waiting)
@@ -84,7 +84,7 @@ impl<O> WaitingClients<O> {
     ///
     /// The list is sorted by term and then by index. All its entries have the same term, so they
     /// are in log order.
-    pub fn take_entry_up_to(&mut self, index: Index) -> Option<(LogId, WaitingClient<O>)> {
+    pub(crate) fn take_entry_up_to(&mut self, index: Index) -> Option<(LogId, WaitingClient<O>)> {
         let (&event, _) = self.by_event.first_key_value()?;
         match event {
             WaitsFor::Entry(id) if id.index <= index => Some((id, self.take(event)?)),
@@ -93,26 +93,26 @@ impl<O> WaitingClients<O> {
     }
 
     /// Removes and returns the first client, whatever it waits for.
-    pub fn take_first(&mut self) -> Option<(WaitsFor, WaitingClient<O>)> {
+    pub(crate) fn take_first(&mut self) -> Option<(WaitsFor, WaitingClient<O>)> {
         let (&event, _) = self.by_event.first_key_value()?;
         Some((event, self.take(event)?))
     }
 
     /// Removes the reads that fail a test.
-    pub fn retain_reads(&mut self, mut stays: impl FnMut(&WaitingClient<O>) -> bool) {
+    pub(crate) fn retain_reads(&mut self, mut stays: impl FnMut(&WaitingClient<O>) -> bool) {
         self.by_event.retain(|_, waiting| waiting.read.is_none() || stays(waiting));
         self.by_client.retain(|_, event| self.by_event.contains_key(event));
     }
 
     /// Iterates over the entries for which clients wait.
-    pub fn entries(&self) -> impl Iterator<Item = LogId> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = LogId> {
         self.by_event.keys().filter_map(|event| match event {
             WaitsFor::Entry(id) => Some(*id),
             WaitsFor::Read(_) => None,
         })
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.by_event.len()
     }
 }

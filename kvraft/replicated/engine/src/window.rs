@@ -17,12 +17,12 @@ use serde::{Deserialize, Serialize};
 const WINDOWS_PER_RESERVE: usize = 4;
 
 /// The least and the largest size of a window, in [pieces](crate::long_entries).
-pub const MIN_PIECES: usize = 2;
+pub(crate) const MIN_PIECES: usize = 2;
 const MAX_PIECES: usize = 16;
 
 /// Returns the size of the window.
 #[inline]
-pub fn size(log_limit: Option<usize>, piece_bytes: usize) -> usize {
+pub(crate) fn size(log_limit: Option<usize>, piece_bytes: usize) -> usize {
     let share = log_limit.unwrap_or(usize::MAX) / WINDOWS_PER_RESERVE;
     share.clamp(MIN_PIECES * piece_bytes, MAX_PIECES * piece_bytes)
 }
@@ -31,7 +31,7 @@ pub fn size(log_limit: Option<usize>, piece_bytes: usize) -> usize {
 ///
 /// Recordings contain it without the names of the fields, so these keep their types and order.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Unapplied {
+pub(crate) struct Unapplied {
     /// About how long these entries are. It may be too low, but never too high.
     pub bytes: usize,
     /// The last operation that may span entries. Even a short one can make long values.

@@ -1,5 +1,6 @@
 //! A ledger that may grow, with a feed, a long read and a backup: `ledger DIRECTORY`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
 #![allow(clippy::disallowed_methods, reason = "the program around a machine may have threads")]
 
 mod ledger;

@@ -46,7 +46,7 @@ pub(crate) struct Addresses {
 impl Addresses {
     /// Finds the addresses of all servers. `me` is the index of this one, and `listen` the address
     /// that its user has chosen for it.
-    pub fn find(
+    pub(crate) fn find(
         start: fn(&str) -> Pending,
         peers: &[String],
         me: usize,

@@ -37,7 +37,7 @@ const PAUSE_PER_SAVED_BYTE_US: u64 = 10;
 const FOLLOWER_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
-pub struct Eraser {
+pub(crate) struct Eraser {
     /// The last entry that the rounds so far have dealt with.
     done_up_to: Index,
     round: Option<Round>,
@@ -99,7 +99,7 @@ impl Round {
 
 impl Eraser {
     /// Saves the state for a client, and erases all that has been deleted so far.
-    pub fn request<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    pub(crate) fn request<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         server.save(cx);
         server.forget_delivered(cx);
         let last_change = server.server().last_change();
@@ -110,7 +110,7 @@ impl Eraser {
 
     /// Call this after each step.
     #[inline]
-    pub fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    pub(crate) fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let replica = server.server();
         match &self.round {
             Some(round) if round.next_look <= cx.now => self.look(server, cx),
@@ -166,7 +166,7 @@ impl Eraser {
         self.advance(server, cx);
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.round.as_ref().map(|round| round.next_look)
     }
 }

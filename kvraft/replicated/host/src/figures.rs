@@ -152,18 +152,18 @@ impl Latencies {
         Duration::from_micros(64 << bucket)
     }
 
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.buckets.iter().sum()
     }
 
     /// Returns the mean time.
-    pub fn mean(&self) -> Duration {
+    pub(crate) fn mean(&self) -> Duration {
         mean(self.total, self.count())
     }
 
     /// Returns the 99th percentile, rounded up to the limit of its bucket. Returns zero if there
     /// are no requests.
-    pub fn p99(&self) -> Duration {
+    pub(crate) fn p99(&self) -> Duration {
         if self.count() == 0 {
             return Duration::ZERO;
         }
@@ -174,7 +174,7 @@ impl Latencies {
 
     /// Returns the limit of each bucket except the last, and how many requests took at most that
     /// long.
-    pub fn cumulative(&self) -> impl Iterator<Item = (Duration, u64)> {
+    pub(crate) fn cumulative(&self) -> impl Iterator<Item = (Duration, u64)> {
         let finite = &self.buckets[..self.buckets.len() - 1];
         finite.iter().enumerate().scan(0, |sum, (bucket, count)| {
             *sum += count;

@@ -28,7 +28,7 @@ const STEPS_DOWN_AFTER: u32 = 4;
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
-pub struct DiskWatch {
+pub(crate) struct DiskWatch {
     /// When the running sync began.
     sync_began: Option<Instant>,
     /// When the work began that the loop has just done.
@@ -44,14 +44,14 @@ pub struct DiskWatch {
 
 impl DiskWatch {
     /// Notes when a sync has begun, or that it has ended.
-    pub fn on_sync(&mut self, began: Option<Instant>) {
+    pub(crate) fn on_sync(&mut self, began: Option<Instant>) {
         if self.is_hanging {
             info!(target: LOG, "the disk answers again");
         }
         *self = Self { sync_began: began, ..Self::default() };
     }
 
-    pub fn on_work(&mut self, began: Instant) {
+    pub(crate) fn on_work(&mut self, began: Instant) {
         self.work_began = Some(began);
     }
 
@@ -86,11 +86,11 @@ impl DiskWatch {
         now.since(*began)
     }
 
-    pub fn is_hanging(&self) -> bool {
+    pub(crate) fn is_hanging(&self) -> bool {
         self.is_hanging
     }
 
-    pub fn next_wakeup(&self, election_timeout: Duration) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self, election_timeout: Duration) -> Option<Instant> {
         if self.is_hanging {
             return self.next_attempt;
         }
@@ -99,7 +99,7 @@ impl DiskWatch {
     }
 
     /// `has_others` says whether any other server is connected.
-    pub fn advance<S: Hosted>(
+    pub(crate) fn advance<S: Hosted>(
         &mut self,
         server: &mut Server<S>,
         cx: &mut Cx<'_, S>,

@@ -7,7 +7,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// The start of a backup's file, before its version.
-pub const BACKUP_START: &[u8; 14] = b"kvraft backup ";
+pub(crate) const BACKUP_START: &[u8; 14] = b"kvraft backup ";
 
 /// A data directory or a backup that a start wouldn't use.
 enum Ignored {

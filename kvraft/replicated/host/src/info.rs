@@ -60,7 +60,7 @@ pub(crate) enum Effect {
 }
 
 impl<'a, S: Hosted> NodeView<'a, S> {
-    pub fn new<C: Protocol<S>>(
+    pub(crate) fn new<C: Protocol<S>>(
         server: &'a Server<S>,
         dispatch: &'a dyn Dispatch<S>,
         status: &'a Status,
@@ -86,7 +86,7 @@ impl<'a, S: Hosted> NodeView<'a, S> {
     }
 
     /// Returns what the server must do for the commands that have used this view.
-    pub fn into_effects(self) -> (Option<Effect>, Option<(u64, ChangeRequest)>) {
+    pub(crate) fn into_effects(self) -> (Option<Effect>, Option<(u64, ChangeRequest)>) {
         (self.effect.into_inner(), self.change.into_inner())
     }
 }
@@ -240,7 +240,7 @@ impl<S: Hosted> NodeView<'_, S> {
     }
 
     /// Returns the figures in the text format of Prometheus.
-    pub fn metrics(&self) -> String {
+    pub(crate) fn metrics(&self) -> String {
         let mut text = String::new();
         let figures = Self::SECTIONS.into_iter().flat_map(|lines| self.metrics_of(lines));
         for Metric { name, kind, value, help } in figures {

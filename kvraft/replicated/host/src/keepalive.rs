@@ -17,14 +17,14 @@ struct Role {
 
 /// Knows which messages the runtime has.
 #[derive(Default)]
-pub struct Keepalives {
+pub(crate) struct Keepalives {
     role: Option<Role>,
 }
 
 impl Keepalives {
     /// Returns the messages and their receivers, if they have changed. The cluster has begun with
     /// `founders` servers.
-    pub fn update<S: Hosted>(
+    pub(crate) fn update<S: Hosted>(
         &mut self,
         server: &Server<S>,
         founders: usize,

@@ -23,13 +23,13 @@ pub(crate) struct LastBackup {
 }
 
 impl LastBackup {
-    pub fn read(folder: &Path) -> Self {
+    pub(crate) fn read(folder: &Path) -> Self {
         let file = folder.join(BACKUP_TIME_FILE);
         let time = fs::read_to_string(&file).unwrap_or_default().trim().parse().unwrap_or(0);
         Self { file, time: Arc::new(AtomicU64::new(time)) }
     }
 
-    pub fn set_to_now(&self) {
+    pub(crate) fn set_to_now(&self) {
         let now = seconds_since_1970();
         if self.time.swap(now, Ordering::Relaxed) != now
             && let Err(error) = fs::write(&self.file, format!("{now}\n"))
@@ -40,7 +40,7 @@ impl LastBackup {
         }
     }
 
-    pub fn age_seconds(&self) -> Option<u64> {
+    pub(crate) fn age_seconds(&self) -> Option<u64> {
         let time = self.time.load(Ordering::Relaxed);
         (time > 0).then(|| seconds_since_1970().saturating_sub(time))
     }

@@ -39,7 +39,7 @@ impl Log for Logger {
 }
 
 /// Returns the targets that a program's own logger gets during an action.
-pub fn of(action: impl FnOnce()) -> Vec<String> {
+pub(crate) fn of(action: impl FnOnce()) -> Vec<String> {
     // Another test may have been faster.
     let _ = log::set_logger(&Logger);
     log::set_max_level(LevelFilter::Info);

@@ -79,7 +79,7 @@ pub(crate) struct Description {
 }
 
 impl Description {
-    pub fn of<S: Hosted>(server: &Server<S>, figures: &Figures) -> Self {
+    pub(crate) fn of<S: Hosted>(server: &Server<S>, figures: &Figures) -> Self {
         let (latest, committed) = (server.server().members(), server.server().committed_members());
         let mut replaces = BTreeMap::new();
         for member in latest.iter().flat_map(|it| &it.servers) {
@@ -102,7 +102,7 @@ impl Description {
     }
 
     /// Returns `None` if the text doesn't name a cluster. Skips lines that a later version adds.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut lines = text.lines();
         let mut words = lines.next()?.split(' ').skip(1);
         let mut description = Self {
@@ -139,7 +139,7 @@ impl Description {
     }
 
     /// Returns whether the removal of a server is committed. Numbers are never given twice.
-    pub fn has_removed(&self, id: usize) -> bool {
+    pub(crate) fn has_removed(&self, id: usize) -> bool {
         let is_member = self.members.iter().any(|member| member.id == id);
         id <= self.highest && !is_member && !self.leaving.contains(&id)
     }
@@ -168,7 +168,10 @@ fn number(id: NodeId) -> usize {
 
 /// Parses the arguments of `MEMBERS`. Returns the token by which the client repeats its request,
 /// and the request. An error is the reason for the answer `refused`.
-pub fn parse_request(words: &[&str], founders: &[String]) -> Result<(u64, ChangeRequest), String> {
+pub(crate) fn parse_request(
+    words: &[&str],
+    founders: &[String],
+) -> Result<(u64, ChangeRequest), String> {
     let [verb, token, rest @ ..] = words else { return Err(USAGE.into()) };
     let request = match (verb.to_ascii_lowercase().as_str(), rest) {
         ("add", [address]) => parse_add(address, None, founders)?,
@@ -206,7 +209,10 @@ fn parse_number(text: &str) -> Result<NodeId, &'static str> {
 }
 
 /// Returns the answer to `MEMBERS` with a request.
-pub fn describe_outcome<S: Hosted>(outcome: Option<&ChangeOutcome>, server: &Server<S>) -> String {
+pub(crate) fn describe_outcome<S: Hosted>(
+    outcome: Option<&ChangeOutcome>,
+    server: &Server<S>,
+) -> String {
     match outcome {
         Some(ChangeOutcome::Done(id)) => format!("done {}", number(*id)),
         Some(ChangeOutcome::Refused(reason)) => format!("refused {}", reason.encode()),
@@ -220,7 +226,7 @@ pub fn describe_outcome<S: Hosted>(outcome: Option<&ChangeOutcome>, server: &Ser
 
 /// The memberships of which the runtime was last told.
 #[derive(Default)]
-pub struct KnownMembers {
+pub(crate) struct KnownMembers {
     /// The runtime connects to these servers, because Raft uses a membership before it is
     /// committed.
     latest: Option<Members>,
@@ -230,7 +236,7 @@ pub struct KnownMembers {
 
 impl KnownMembers {
     /// Returns a roster for the runtime if one of the two memberships has changed.
-    pub fn update(
+    pub(crate) fn update(
         &mut self,
         latest: Option<&Members>,
         committed: Option<&Members>,

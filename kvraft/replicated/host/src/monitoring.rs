@@ -57,7 +57,7 @@ impl Monitoring {
     ///
     /// # Errors
     /// If the address is taken, or isn't one of this machine.
-    pub fn start(address: SocketAddr, pages: Pages) -> io::Result<Self> {
+    pub(crate) fn start(address: SocketAddr, pages: Pages) -> io::Result<Self> {
         let listener = TcpListener::bind(address)?;
         let address = listener.local_addr()?;
         let figures = pages.figures.clone();

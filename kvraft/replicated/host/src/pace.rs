@@ -237,6 +237,6 @@ impl Pace {
 }
 
 /// Returns how long this many entries take.
-pub fn time_of(entries: u64, cost: Duration) -> Duration {
+pub(crate) fn time_of(entries: u64, cost: Duration) -> Duration {
     cost.saturating_mul(u32::try_from(entries).unwrap_or(u32::MAX))
 }

@@ -30,7 +30,7 @@ const FIRST_WINDOW: usize = 8;
 const GROWTH: usize = 3;
 
 /// The calls that haven't begun. Each is a `T`.
-pub struct Throttle<T> {
+pub(crate) struct Throttle<T> {
     timeout: Duration,
     /// Each with the time of its arrival, the oldest first.
     waiting: VecDeque<(Instant, T)>,
@@ -54,7 +54,7 @@ struct Period {
 }
 
 impl<T> Throttle<T> {
-    pub fn new(timeout: Duration) -> Self {
+    pub(crate) fn new(timeout: Duration) -> Self {
         Self {
             timeout,
             waiting: VecDeque::new(),
@@ -68,16 +68,16 @@ impl<T> Throttle<T> {
         }
     }
 
-    pub fn add(&mut self, call: T, now: Instant) {
+    pub(crate) fn add(&mut self, call: T, now: Instant) {
         self.waiting.push_back((now, call));
     }
 
-    pub fn first(&self) -> Option<&T> {
+    pub(crate) fn first(&self) -> Option<&T> {
         self.waiting.front().map(|(_, call)| call)
     }
 
     /// Takes the leader's load, or `None` if no call can begin. Call this first in each step.
-    pub fn update(&mut self, load: Option<Load>, now: Instant) {
+    pub(crate) fn update(&mut self, load: Option<Load>, now: Instant) {
         (self.load, self.updated_at) = (load.unwrap_or_default(), now);
         self.open_since = load.map(|_| self.open_since.unwrap_or(now));
         let end = self.end_of_period();
@@ -109,7 +109,7 @@ impl<T> Throttle<T> {
     }
 
     /// Returns how many calls may begin now.
-    pub fn room(&self) -> usize {
+    pub(crate) fn room(&self) -> usize {
         if self.open_since.is_none() || self.load.backlog > 2 * self.period() {
             return 0;
         }
@@ -117,7 +117,7 @@ impl<T> Throttle<T> {
     }
 
     /// Removes the first call, which begins. Returns it with the time of its arrival.
-    pub fn begin(&mut self, is_stuck: bool) -> Option<(Instant, T)> {
+    pub(crate) fn begin(&mut self, is_stuck: bool) -> Option<(Instant, T)> {
         let first = self.waiting.pop_front()?;
         self.under_way += 1;
         self.stuck += usize::from(is_stuck);
@@ -126,7 +126,7 @@ impl<T> Throttle<T> {
     }
 
     /// Notes that a call that has begun has ended.
-    pub fn on_end(&mut self, has_answer: bool) {
+    pub(crate) fn on_end(&mut self, has_answer: bool) {
         self.under_way -= 1;
         self.stuck = self.stuck.min(self.under_way);
         self.period.has_answers |= has_answer;
@@ -137,7 +137,7 @@ impl<T> Throttle<T> {
 
     /// Removes a call that can't get its answer in time, if there is one. It is `Busy` if other
     /// calls have been in its way, and `NotDone` if the server couldn't pass any call on.
-    pub fn next_refused(&mut self, now: Instant) -> Option<(T, CallError)> {
+    pub(crate) fn next_refused(&mut self, now: Instant) -> Option<(T, CallError)> {
         let (since, _) = *self.waiting.front()?;
         if self.deadline(since) <= now {
             let why = if self.open_since.is_some() { CallError::Busy } else { CallError::NotDone };
@@ -167,7 +167,7 @@ impl<T> Throttle<T> {
     }
 
     /// Returns when a call must be refused, or when the window may have more room.
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         let deadline = self.deadline(self.waiting.front()?.0);
         if self.open_since.is_none() {
             return Some(deadline);
@@ -181,7 +181,7 @@ impl<T> Throttle<T> {
     }
 
     /// Removes all calls.
-    pub fn drain(&mut self) -> impl Iterator<Item = T> {
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = T> {
         self.waiting.drain(..).map(|(_, call)| call)
     }
 }

@@ -13,7 +13,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 const LIMIT: Duration = Duration::from_millis(300);
 
 #[derive(Default)]
-pub struct LeadershipTransfer {
+pub(crate) struct LeadershipTransfer {
     /// When to try again. `None` unless the server stops, and waits for its successor.
     next_attempt: Option<Instant>,
     /// When to give up. The first attempt sets it.
@@ -22,18 +22,18 @@ pub struct LeadershipTransfer {
 
 impl LeadershipTransfer {
     /// Lets the next step try the transfer.
-    pub fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         self.next_attempt = Some(Instant::ZERO);
     }
 
     /// Returns `None` if the server needn't wait for a transfer.
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.next_attempt
     }
 
     /// Asks for the transfer again if that is due. `has_others` says whether any other server is
     /// connected.
-    pub fn advance<S: Hosted>(
+    pub(crate) fn advance<S: Hosted>(
         &mut self,
         server: &mut Server<S>,
         cx: &mut Cx<'_, S>,

@@ -19,7 +19,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What the log says already.
 #[derive(Default)]
-pub struct Warnings {
+pub(crate) struct Warnings {
     /// Adds the advice of the program to a warning.
     pub explain: Option<fn(&Warning) -> String>,
     /// Whether the log says that the server [has stopped](kvraft_engine::Server::has_stopped).
@@ -42,7 +42,7 @@ pub struct Warnings {
 
 impl Warnings {
     /// Logs when a server can't take its full part in the cluster.
-    pub fn log_changes<S: Hosted>(&mut self, server: &Server<S>) {
+    pub(crate) fn log_changes<S: Hosted>(&mut self, server: &Server<S>) {
         if let Some(reason) = server.server().stop_reason()
             && !std::mem::replace(&mut self.has_logged_stop, true)
         {
@@ -127,7 +127,11 @@ impl Warnings {
 
     /// Logs a warning when this server leads and begins to refuse writes. The runtime warns of a
     /// full disk.
-    pub fn log_refusals<S: Hosted, C: Protocol<S>>(&mut self, server: &Server<S>, cx: &Cx<'_, S>) {
+    pub(crate) fn log_refusals<S: Hosted, C: Protocol<S>>(
+        &mut self,
+        server: &Server<S>,
+        cx: &Cx<'_, S>,
+    ) {
         let server = server.server();
         if server.leading_term().is_none() {
             return;

@@ -13,8 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The options of a [`Clerk`](super::Clerk::builder) or a [`Client`](super::Client::builder).
-///
-/// Added in version 0.6.0.
 #[must_use = "`connect` creates the client"]
 #[derive(Clone)]
 pub struct Builder<C> {

@@ -33,7 +33,7 @@ use std::time::Duration;
 /// A group that has left its store counts as gone for good after it has been unreachable this long.
 const GONE_AFTER: Duration = Duration::from_secs(60);
 
-pub struct Call {
+pub(crate) struct Call {
     pub request: Request,
     pub timeout: Duration,
     /// `None` until the first copy of a write is sent.
@@ -53,13 +53,13 @@ struct Session {
 
 /// The sessions that no call has. Each attempt takes a recent count of the cluster's writes, as the
 /// sessions of a [gateway](SessionId::since) do. So a session never gets too old.
-pub struct Sessions {
+pub(crate) struct Sessions {
     free: Vec<Session>,
     rng: Rng,
 }
 
 impl Sessions {
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self { free: Vec::new(), rng: Rng::new(seed) }
     }
 
@@ -69,13 +69,13 @@ impl Sessions {
     }
 
     /// Frees the session of a call that won't be resumed.
-    pub fn take_back(&mut self, call: Call) {
+    pub(crate) fn take_back(&mut self, call: Call) {
         self.free.extend(call.session);
     }
 }
 
 /// What a call does after an error.
-pub enum Next {
+pub(crate) enum Next {
     /// It has changed, and can be sent at once.
     Send,
     Retry,
@@ -83,15 +83,15 @@ pub enum Next {
 }
 
 impl Call {
-    pub fn new(request: Request, timeout: Duration) -> Self {
+    pub(crate) fn new(request: Request, timeout: Duration) -> Self {
         Self { request, timeout, session: None, attempt: None, open_copies: 0, orphaned_at: None }
     }
 
-    pub fn may_repeat(&self) -> bool {
+    pub(crate) fn may_repeat(&self) -> bool {
         self.request.effect != Effect::Unrepeatable || self.open_copies == 0
     }
 
-    pub fn may_be_done(&self) -> bool {
+    pub(crate) fn may_be_done(&self) -> bool {
         self.request.effect.changes_state() && self.open_copies > 0
     }
 
@@ -99,16 +99,16 @@ impl Call {
     ///
     /// 1. A refuses two copies, because the slot has moved.
     /// 2. After the first refusal, B does the next attempt. The second refusal must not end that.
-    pub fn number(&self) -> Option<u64> {
+    pub(crate) fn number(&self) -> Option<u64> {
         self.attempt.map(|it| it.number)
     }
 
     /// Returns how long to wait in one place, before the call tries another way too.
-    pub fn silence_limit(&self) -> Duration {
+    pub(crate) fn silence_limit(&self) -> Duration {
         silence_limit(self.timeout)
     }
 
-    pub fn target(&self, topology: &Topology) -> Target {
+    pub(crate) fn target(&self, topology: &Topology) -> Target {
         match self.attempt {
             Some(Attempt { pin: pin @ Some(_), .. }) if self.open_copies > 0 => {
                 topology.target(pin)
@@ -118,14 +118,14 @@ impl Call {
     }
 
     /// Returns whether a write must wait until the owner of its slot is known.
-    pub fn lacks_route(&self, peer: Peer, topology: &Topology) -> bool {
+    pub(crate) fn lacks_route(&self, peer: Peer, topology: &Topology) -> bool {
         let needs_pin = self.request.effect == Effect::Write && self.open_copies == 0;
         let can_pin = peer.takes_pins && topology.slot(&self.request).is_some();
         needs_pin && can_pin && topology.pin(&self.request).is_none()
     }
 
     /// Counts a copy for a server. Returns its attempt, if it has a session.
-    pub fn next_copy(
+    pub(crate) fn next_copy(
         &mut self,
         peer: Peer,
         topology: &Topology,
@@ -150,7 +150,7 @@ impl Call {
     }
 
     /// Classifies the error with which a server has answered a copy.
-    pub fn verdict(&self, text: &str, peer: Peer) -> Verdict {
+    pub(crate) fn verdict(&self, text: &str, peer: Peer) -> Verdict {
         let verdict = Verdict::of(text);
         if peer.takes_pins || !self.request.is_script {
             return verdict;
@@ -165,7 +165,7 @@ impl Call {
     }
 
     /// Takes an error as the reply to a copy of the present attempt.
-    pub fn on_error(
+    pub(crate) fn on_error(
         &mut self,
         verdict: Verdict,
         text: &str,
@@ -254,6 +254,6 @@ impl Call {
 
 /// Returns for how long a connection may be silent although its server reports. The network can
 /// drop a single connection.
-pub fn silence_limit(timeout: Duration) -> Duration {
+pub(crate) fn silence_limit(timeout: Duration) -> Duration {
     (timeout / 3).clamp(Duration::from_secs(2), Duration::from_secs(120))
 }

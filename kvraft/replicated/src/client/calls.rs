@@ -28,7 +28,7 @@ const FEW_CALLS: usize = 64;
 const TOO_LATE: &str = "the cluster has more calls than it can apply, and this one couldn't get \
     its reply in time: send fewer ones, or try again later";
 
-pub type OnResult = Box<dyn FnOnce(Result<Value, Error>) + Send>;
+pub(crate) type OnResult = Box<dyn FnOnce(Result<Value, Error>) + Send>;
 
 /// A call that has no result yet.
 struct Running {
@@ -61,7 +61,7 @@ struct Suspended {
     rank: Rank,
 }
 
-pub struct Calls {
+pub(crate) struct Calls {
     running: BTreeMap<u64, Running>,
     suspended: BTreeMap<u64, Suspended>,
     deadlines: BTreeSet<(Instant, u64)>,
@@ -70,7 +70,7 @@ pub struct Calls {
 }
 
 impl Calls {
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self {
             running: BTreeMap::new(),
             suspended: BTreeMap::new(),
@@ -81,7 +81,7 @@ impl Calls {
     }
 
     /// Queues a new call, unless too many wait.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         tag: u64,
         call: Call,
@@ -121,7 +121,13 @@ impl Calls {
     }
 
     /// Gives a call its timeout once more. Its result goes to the new function.
-    pub fn resume(&mut self, tag: u64, on_result: OnResult, topology: &Topology, now: Instant) {
+    pub(crate) fn resume(
+        &mut self,
+        tag: u64,
+        on_result: OnResult,
+        topology: &Topology,
+        now: Instant,
+    ) {
         if let Some(Suspended { call, why, rank }) = self.suspended.remove(&tag) {
             let target = call.target(topology);
             self.start(tag, call, on_result, target, rank, now);
@@ -142,7 +148,7 @@ impl Calls {
     }
 
     /// Ends a call that the program has dropped. A later copy could overwrite a later write.
-    pub fn release(&mut self, tag: u64) {
+    pub(crate) fn release(&mut self, tag: u64) {
         self.finish(tag, Err(Error::cancelled()));
         if let Some(suspended) = self.suspended.remove(&tag) {
             self.sessions.take_back(suspended.call);
@@ -150,45 +156,45 @@ impl Calls {
     }
 
     /// Returns whether the reply to a copy still matters.
-    pub fn awaits(&self, copy: Sent) -> bool {
+    pub(crate) fn awaits(&self, copy: Sent) -> bool {
         self.running.get(&copy.tag).is_some_and(|it| it.call.number() == copy.number)
     }
 
     /// Returns the call that [awaits](Self::awaits) a copy.
-    pub fn of_copy(&mut self, copy: Sent) -> Option<&mut Call> {
+    pub(crate) fn of_copy(&mut self, copy: Sent) -> Option<&mut Call> {
         let call = &mut self.running.get_mut(&copy.tag)?.call;
         (call.number() == copy.number).then_some(call)
     }
 
     /// Iterates over the targets that have calls.
-    pub fn targets(&self) -> impl Iterator<Item = Target> {
+    pub(crate) fn targets(&self) -> impl Iterator<Item = Target> {
         self.queues.iter().filter(|(_, queue)| queue.weight > 0).map(|(target, _)| *target)
     }
 
     /// Returns whether a group is one of the [targets](Self::targets).
-    pub fn has_any(&self, group: GroupId) -> bool {
+    pub(crate) fn has_any(&self, group: GroupId) -> bool {
         self.queues.get(&Target::Group(group)).is_some_and(|it| it.weight > 0)
     }
 
     /// Returns how many calls wait for a connection.
-    pub fn ready(&self, target: Target) -> usize {
+    pub(crate) fn ready(&self, target: Target) -> usize {
         self.queues.get(&target).map_or(0, |it| it.ready.len())
     }
 
     /// Returns `None` if no call is running.
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
     /// Returns a call whose time is over, with its tag and its target.
-    pub fn next_overdue(&self, now: Instant) -> Option<(u64, Target, &Call)> {
+    pub(crate) fn next_overdue(&self, now: Instant) -> Option<(u64, Target, &Call)> {
         let (_, tag) = self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?;
         let running = &self.running[tag];
         Some((*tag, running.target, &running.call))
     }
 
     /// Lets the failed calls go on whose pause is over.
-    pub fn advance(&mut self, now: Instant) {
+    pub(crate) fn advance(&mut self, now: Instant) {
         self.queues.retain(|_, queue| queue.weight > 0);
         for queue in self.queues.values_mut() {
             queue.advance(now);
@@ -196,7 +202,7 @@ impl Calls {
     }
 
     /// Moves the waiting calls whose slots have moved. Their old group may take none of them.
-    pub fn follow_routes(&mut self, topology: &Topology) {
+    pub(crate) fn follow_routes(&mut self, topology: &Topology) {
         let waiting: Vec<_> = self.queues.values().flat_map(Queue::waiting).collect();
         for tag in waiting {
             let running = &self.running[&tag];
@@ -207,7 +213,7 @@ impl Calls {
     }
 
     /// Lets a call send another copy as soon as possible, if that is safe.
-    pub fn queue(&mut self, tag: u64, topology: &Topology) {
+    pub(crate) fn queue(&mut self, tag: u64, topology: &Topology) {
         let Some(running) = self.running.get_mut(&tag).filter(|it| it.call.may_repeat()) else {
             return;
         };
@@ -222,7 +228,7 @@ impl Calls {
     }
 
     /// Sends a call again after a pause, if that is safe. Otherwise it fails for the reason `why`.
-    pub fn retry(&mut self, tag: u64, why: &str, now: Instant) {
+    pub(crate) fn retry(&mut self, tag: u64, why: &str, now: Instant) {
         let Some(running) = self.running.get(&tag) else { return };
         if !running.call.may_repeat() {
             let message = format!("{why}. This command can't be repeated safely");
@@ -241,14 +247,20 @@ impl Calls {
     }
 
     /// Keeps the new calls for a group back, because it seems dead.
-    pub fn hold_new(&mut self, target: Target, now: Instant) {
+    pub(crate) fn hold_new(&mut self, target: Target, now: Instant) {
         if let Some(queue) = self.queues.get_mut(&target) {
             queue.hold(|tag| self.running[tag].rank.failures == 0, now);
         }
     }
 
     /// Gives a connection the calls for which it has room.
-    pub fn send(&mut self, target: Target, to: &mut Connection, topology: &Topology, now: Instant) {
+    pub(crate) fn send(
+        &mut self,
+        target: Target,
+        to: &mut Connection,
+        topology: &Topology,
+        now: Instant,
+    ) {
         while to.has_room()
             && let Some(tag) = self.queues.get_mut(&target).and_then(|it| it.ready.pop_first())
         {
@@ -272,7 +284,7 @@ impl Calls {
     }
 
     /// Ends a call with its reply.
-    pub fn on_reply(&mut self, tag: u64, value: Value, now: Instant) {
+    pub(crate) fn on_reply(&mut self, tag: u64, value: Value, now: Instant) {
         if let Some(running) = self.running.get(&tag)
             && running.call.request.effect.changes_state()
         {
@@ -290,7 +302,14 @@ impl Calls {
     }
 
     /// Does what a call has decided after the error `text`.
-    pub fn go_on(&mut self, tag: u64, next: Next, text: &str, topology: &Topology, now: Instant) {
+    pub(crate) fn go_on(
+        &mut self,
+        tag: u64,
+        next: Next,
+        text: &str,
+        topology: &Topology,
+        now: Instant,
+    ) {
         match next {
             Next::Retry => self.retry(tag, text, now),
             Next::Send => {
@@ -304,7 +323,7 @@ impl Calls {
         }
     }
 
-    pub fn finish(&mut self, tag: u64, result: Result<Value, Error>) {
+    pub(crate) fn finish(&mut self, tag: u64, result: Result<Value, Error>) {
         let Some(running) = self.running.remove(&tag) else { return };
         let Running { call, on_result, deadline, target, rank, .. } = running;
         self.deadlines.remove(&(deadline, tag));
@@ -326,7 +345,7 @@ impl Calls {
 
     /// Ends the calls that wait for a connection. After a denied login, writes in doubt keep
     /// waiting: the servers may accept the client again, and still know their outcome.
-    pub fn fail_waiting(&mut self, error: &Error) {
+    pub(crate) fn fail_waiting(&mut self, error: &Error) {
         let waiting: Vec<_> = self.queues.values().flat_map(Queue::waiting).collect();
         for tag in waiting {
             if error.kind() != ErrorKind::Denied || !self.running[&tag].call.may_be_done() {

@@ -20,8 +20,6 @@ use std::time::Duration;
 /// [resumed](Pending::resume) after a timeout, and [cancelled](Pending::cancel). Calls that are
 /// under way together can be done in any order. A clerk and its clones send up to 64 to a group,
 /// each on a connection of its own. Further calls wait.
-///
-/// Added in version 0.6.0.
 #[derive(Clone, Debug)]
 pub struct Clerk(Handle);
 
@@ -38,7 +36,7 @@ impl Clerk {
     }
 
     /// Returns a clone whose calls have another [timeout](Builder::timeout). That is cheap enough
-    /// for a single call. Added in version 0.7.0.
+    /// for a single call.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self(self.0.with_timeout(timeout))
@@ -105,7 +103,7 @@ impl Builder<Clerk> {
     }
 
     /// Uses only the store with groups whose `INFO` shows this `store_id`. Unlike with a
-    /// [`cluster_id`](Self::cluster_id), any group is enough to connect. Added in version 0.7.0.
+    /// [`cluster_id`](Self::cluster_id), any group is enough to connect.
     pub fn store_id(mut self, id: u64) -> Self {
         self.settings.store = Some(id);
         self

@@ -21,7 +21,7 @@ const TLS_ALERT: u8 = 0x15;
 const MAX_REPLY: usize = 2 << 30;
 const MAX_REPORT: usize = 1 << 20;
 
-pub struct Connection {
+pub(crate) struct Connection {
     /// Its number among the sockets.
     pub link: usize,
     pub address: String,
@@ -51,7 +51,7 @@ pub struct Connection {
 
 /// A copy of a call.
 #[derive(Clone, Copy)]
-pub struct Sent {
+pub(crate) struct Sent {
     pub tag: u64,
     /// The [number](Call::number) of its attempt.
     pub number: Option<u64>,
@@ -71,13 +71,13 @@ enum Stage {
     Ready,
 }
 
-pub enum Event {
+pub(crate) enum Event {
     Report { report: ServerReport, routes: Vec<Run> },
     Reply { copy: Sent, value: Value },
 }
 
 impl Connection {
-    pub fn open(
+    pub(crate) fn open(
         address: &str,
         settings: &Settings,
         sockets: &mut dyn Sockets,
@@ -110,38 +110,38 @@ impl Connection {
     }
 
     /// Lets each report bring the routes, if they have changed.
-    pub fn with_routes(self) -> Self {
+    pub(crate) fn with_routes(self) -> Self {
         Self { routes_version: Some(0), ..self }
     }
 
     /// Returns whether it awaits no report.
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         matches!(self.stage, Stage::Ready)
     }
 
     /// Returns whether it awaits nothing.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.is_ready() && self.sent.is_empty()
     }
 
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.sent.len() < self.service.calls_per_connection()
     }
 
     /// Returns whether the network may have dropped it.
-    pub fn is_silent(&self, now: Instant) -> bool {
+    pub(crate) fn is_silent(&self, now: Instant) -> bool {
         now >= self.active_at + self.sent.front().map_or(self.silence_limit, |it| it.silence_limit)
     }
 
     /// Asks for another report. The connection must be idle.
-    pub fn ask(&mut self, now: Instant) {
+    pub(crate) fn ask(&mut self, now: Instant) {
         write_question(&mut self.writer);
         self.stage = Stage::Info;
         self.asked_at = now;
         self.active_at = now;
     }
 
-    pub fn send(&mut self, tag: u64, call: &Call, attempt: Option<Attempt>, now: Instant) {
+    pub(crate) fn send(&mut self, tag: u64, call: &Call, attempt: Option<Attempt>, now: Instant) {
         if self.sent.is_empty() {
             self.active_at = now;
         }
@@ -156,7 +156,7 @@ impl Connection {
         call.request.write(self.service, self.last_id, attempt, &mut self.writer);
     }
 
-    pub fn flush(&mut self, sockets: &mut dyn Sockets, now: Instant) {
+    pub(crate) fn flush(&mut self, sockets: &mut dyn Sockets, now: Instant) {
         if self.unsent == 0 && self.writer.output.is_empty() {
             return;
         }
@@ -170,7 +170,7 @@ impl Connection {
     }
 
     /// Takes what has arrived, or why the socket has ended.
-    pub fn receive(&mut self, socket_event: Result<&[u8], String>, now: Instant) {
+    pub(crate) fn receive(&mut self, socket_event: Result<&[u8], String>, now: Instant) {
         self.active_at = now;
         match socket_event {
             Ok(bytes) => self.decoder.receive(bytes),
@@ -179,7 +179,7 @@ impl Connection {
     }
 
     /// Returns the next thing that has arrived. After an error, the connection must be closed.
-    pub fn next_event(&mut self) -> Result<Option<Event>, Error> {
+    pub(crate) fn next_event(&mut self) -> Result<Option<Event>, Error> {
         while let Some(value) = self.next_value()? {
             self.stage = match (mem::replace(&mut self.stage, Stage::Ready), value) {
                 (Stage::Ready, value) => return self.match_reply(value).map(Some),

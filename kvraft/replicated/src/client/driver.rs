@@ -17,7 +17,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 /// What the program wants of a call. The methods of [`Caller`] explain these.
-pub enum Order {
+pub(crate) enum Order {
     /// The permit only limits the calls on their way. The thread knows their groups, so it decides
     /// which of them may wait.
     Call {
@@ -35,7 +35,7 @@ pub enum Order {
 type Orders = Inbox<(u64, Order)>;
 
 /// The program's side of the thread. When it is dropped, the thread finishes its calls, and ends.
-pub struct Driver {
+pub(crate) struct Driver {
     servers: Vec<String>,
     orders: Arc<Orders>,
     stopper: Stopper,
@@ -44,7 +44,7 @@ pub struct Driver {
 
 impl Driver {
     /// Blocks until a server is usable, and starts the thread.
-    pub fn connect(settings: Settings, mut poller: Poller) -> Result<Self, Error> {
+    pub(crate) fn connect(settings: Settings, mut poller: Poller) -> Result<Self, Error> {
         let (servers, started_at) = (settings.servers.clone(), poller.now());
         let mut caller = Caller::new(settings, getrandom::u64().map_err(stopped)?, started_at);
         loop {
@@ -81,7 +81,7 @@ impl Driver {
     }
 
     /// Begins a call, and returns its tag.
-    pub fn call(
+    pub(crate) fn call(
         &self,
         request: Request,
         timeout: Duration,
@@ -94,7 +94,7 @@ impl Driver {
     }
 
     /// Gives the thread an order about a call.
-    pub fn send(&self, tag: u64, order: Order) -> Result<(), Error> {
+    pub(crate) fn send(&self, tag: u64, order: Order) -> Result<(), Error> {
         self.orders.send((tag, order)).map_err(|_| stopped("its thread has failed. Connect again"))
     }
 }

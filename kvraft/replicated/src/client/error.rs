@@ -5,8 +5,6 @@ use std::fmt;
 
 /// Why a client can't connect, or why a call has no result.
 /// [`may_be_done`](Error::may_be_done) tells whether the call may have had an effect.
-///
-/// Added in version 0.6.0.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Error {
     kind: ErrorKind,
@@ -16,8 +14,6 @@ pub struct Error {
 }
 
 /// The cause of an [`Error`], for programs.
-///
-/// Added in version 0.6.0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorKind {
@@ -41,7 +37,7 @@ pub enum ErrorKind {
     Busy,
     /// The client's thread can't start, or has failed.
     Stopped,
-    /// The program has [cancelled](crate::Pending::cancel) the call. Added in version 0.7.0.
+    /// The program has [cancelled](crate::Pending::cancel) the call.
     Cancelled,
 }
 
@@ -86,7 +82,7 @@ impl Error {
 
     /// Returns whether the call can be [resumed](crate::Pending::resume), to get its one result.
     /// That is so after a timeout or a cancellation, and after a refusal that hides the outcome of
-    /// an earlier copy. Added in version 0.7.0.
+    /// an earlier copy.
     pub fn can_resume(&self) -> bool {
         self.can_resume
     }

@@ -19,18 +19,18 @@ type Decode<T> = fn(Value) -> Result<T, String>;
 
 /// A shared thread, and the options of the calls that begin here.
 #[derive(Clone)]
-pub struct Handle {
+pub(crate) struct Handle {
     pub driver: Arc<Driver>,
     pub timeout: Duration,
 }
 
 impl Handle {
-    pub fn with_timeout(&self, timeout: Duration) -> Self {
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout: timeout.min(MAX_TIMEOUT), ..self.clone() }
     }
 
     /// Begins a call.
-    pub fn call<T: Send + 'static>(
+    pub(crate) fn call<T: Send + 'static>(
         &self,
         request: Request,
         decode: Decode<T>,
@@ -135,8 +135,6 @@ impl<T> Pending<T, Error> {
     /// ```no_run,standalone_crate
     #[doc = include_str!("../../examples/resume.rs")]
     /// ```
-    ///
-    /// Added in version 0.7.0.
     pub fn resume(&mut self) {
         if let Some(remote) = &mut self.remote {
             remote.resume();
@@ -149,7 +147,7 @@ impl<T> Pending<T, Error> {
     /// that was faster, and otherwise [`ErrorKind::Cancelled`].
     ///
     /// A copy that has left can still take effect, also after later calls. The error
-    /// [tells](Error::may_be_done) whether there is one. Added in version 0.7.0.
+    /// [tells](Error::may_be_done) whether there is one.
     pub fn cancel(&self) {
         if let Some(remote) = &self.remote {
             remote.cancel();

@@ -24,8 +24,6 @@ use std::time::Duration;
 /// A call begins at once. It can be [resumed](Pending::resume) after a timeout, and
 /// [cancelled](Pending::cancel). Calls that are under way together can be done in any order. A
 /// client and its clones send up to 1,024 to a server, on one connection. Further calls wait.
-///
-/// Added in version 0.6.0.
 pub struct Client<M> {
     handle: Handle,
     machine: PhantomData<fn() -> M>,
@@ -48,7 +46,7 @@ impl<M: Machine> Client<M> {
     }
 
     /// Returns a clone whose calls have another [timeout](Builder::timeout). That is cheap enough
-    /// for a single call. Added in version 0.7.0.
+    /// for a single call.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { handle: self.handle.with_timeout(timeout), machine: PhantomData }

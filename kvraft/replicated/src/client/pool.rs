@@ -21,7 +21,7 @@ const SHORT_IDLE_LIMIT: Duration = Duration::from_millis(250);
 /// For how long other servers are preferred to one that has failed a call despite good reports.
 const AVOIDANCE: Duration = Duration::from_secs(10);
 
-pub struct Pool {
+pub(crate) struct Pool {
     target: Target,
     /// By their links.
     pub connections: BTreeMap<usize, Connection>,
@@ -36,7 +36,7 @@ pub struct Pool {
 }
 
 impl Pool {
-    pub fn new(target: Target, now: Instant) -> Self {
+    pub(crate) fn new(target: Target, now: Instant) -> Self {
         Self {
             target,
             connections: BTreeMap::new(),
@@ -48,17 +48,17 @@ impl Pool {
     }
 
     /// Returns the server for new calls.
-    pub fn best<'a>(&self, servers: &'a Servers, now: Instant) -> Option<&'a Server> {
+    pub(crate) fn best<'a>(&self, servers: &'a Servers, now: Instant) -> Option<&'a Server> {
         servers.best(self.target, &self.failed_at, now)
     }
 
     /// Prefers other servers for a while.
-    pub fn avoid(&mut self, address: &str, now: Instant) {
+    pub(crate) fn avoid(&mut self, address: &str, now: Instant) {
         self.failed_at.insert(address.into(), now);
     }
 
     /// Returns whether a copy of the same attempt can still get its reply.
-    pub fn has_pending(&self, copy: Sent, now: Instant) -> bool {
+    pub(crate) fn has_pending(&self, copy: Sent, now: Instant) -> bool {
         let is_same = |it: &Sent| (it.tag, it.number) == (copy.tag, copy.number);
         self.connections.values().any(|it| it.sent.iter().any(is_same) && !it.is_silent(now))
     }
@@ -70,7 +70,7 @@ impl Pool {
     ///
     /// 1. The call keeps its server busy, which misses a report. The client turns to another one.
     /// 2. The first server has the reply, but no connection. The second server is busy in turn.
-    pub fn review(
+    pub(crate) fn review(
         &mut self,
         calls: &mut Calls,
         servers: &Servers,
@@ -113,7 +113,7 @@ impl Pool {
 
     /// Gives the queued calls to a server, on at most `limit` connections. Returns how many more
     /// connections it could use.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         address: &str,
         limit: usize,
@@ -140,7 +140,7 @@ impl Pool {
     }
 
     /// Opens a connection, and returns its link.
-    pub fn open(
+    pub(crate) fn open(
         &mut self,
         to: &str,
         settings: &Settings,

@@ -19,10 +19,10 @@ use kvraft_host::resp::{ErrorReply, Writer, WriterExt, parse_integer};
 use std::time::Duration;
 
 /// The user name with which clients log in at the servers of a machine.
-pub const USER: &str = "client";
+pub(crate) const USER: &str = "client";
 
 /// How many calls of a connection the server of a machine has in progress.
-pub const MAX_MACHINE_CALLS: usize = 1_024;
+pub(crate) const MAX_MACHINE_CALLS: usize = 1_024;
 
 /// How many connections for calls a clerk has to one group, and to all together. Many systems allow
 /// a process only 1,024 files.
@@ -114,7 +114,7 @@ impl Effect {
 
 /// What decides the group to which a request goes.
 #[derive(Clone, Copy)]
-pub enum Needs {
+pub(crate) enum Needs {
     /// Its keys have this slot, which matters in a split database.
     Slot(Slot),
     /// It has no key, or keys in several slots.
@@ -136,7 +136,7 @@ pub struct Request {
 
 /// Identifies the copies of a write.
 #[derive(Clone, Copy)]
-pub struct Attempt {
+pub(crate) struct Attempt {
     pub session: SessionId,
     pub number: u64,
     pub pin: Option<Pin>,
@@ -212,7 +212,7 @@ impl Request {
 
 /// What an error says about the copy of a request that it answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     /// It wasn't done, but may succeed later or elsewhere.
     NotNow,
     /// It wasn't done, because its server doesn't reach the group.
@@ -236,7 +236,7 @@ pub enum Verdict {
 
 impl Verdict {
     /// Returns whether the copy has changed nothing, unless it is a script or has no session.
-    pub fn is_refusal(self) -> bool {
+    pub(crate) fn is_refusal(self) -> bool {
         matches!(
             self,
             Self::NotNow | Self::NotSent | Self::WrongPin | Self::NoSession | Self::Refused
@@ -244,7 +244,7 @@ impl Verdict {
     }
 
     /// Classifies the text of an error.
-    pub fn of(error: &str) -> Self {
+    pub(crate) fn of(error: &str) -> Self {
         let Some(error) = ErrorReply::parse(error) else { return Self::Refused };
         match error {
             ErrorReply::Loading

@@ -18,14 +18,14 @@ const MAX_RELEASED: usize = 64;
 
 /// The order in which failed calls are tried.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Rank {
+pub(crate) struct Rank {
     /// Writes in doubt come first. They are few, and their timeout is worse.
     pub is_undone: bool,
     pub failures: u32,
 }
 
 #[derive(Default)]
-pub struct Queue {
+pub(crate) struct Queue {
     /// The tags of the calls that can be sent.
     pub ready: BTreeSet<u64>,
     /// Those that wait for any answer of the group, because it seems dead.
@@ -40,30 +40,30 @@ pub struct Queue {
 }
 
 impl Queue {
-    pub fn add_failed(&mut self, tag: u64, rank: Rank, now: Instant) {
+    pub(crate) fn add_failed(&mut self, tag: u64, rank: Rank, now: Instant) {
         self.failed.insert((rank, tag));
         self.retry_at.get_or_insert(now + self.pause.max(MIN_PAUSE));
     }
 
-    pub fn remove(&mut self, tag: u64, rank: Rank) {
+    pub(crate) fn remove(&mut self, tag: u64, rank: Rank) {
         self.ready.remove(&tag);
         self.held.remove(&tag);
         self.failed.remove(&(rank, tag));
     }
 
-    pub fn waiting(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = u64> {
         self.ready.iter().chain(&self.held).copied().chain(self.failed.iter().map(|it| it.1))
     }
 
     /// Keeps the ready calls back until the group answers. Each pause releases a few.
-    pub fn hold(&mut self, is_new: impl Fn(&u64) -> bool, now: Instant) {
+    pub(crate) fn hold(&mut self, is_new: impl Fn(&u64) -> bool, now: Instant) {
         self.held.extend(self.ready.iter().copied().filter(&is_new));
         self.ready.retain(|it| !is_new(it));
         self.retry_at.get_or_insert(now + self.pause.max(MIN_PAUSE));
     }
 
     /// Notes that a call of this rank has got its answer.
-    pub fn on_answer(&mut self, rank: Rank) {
+    pub(crate) fn on_answer(&mut self, rank: Rank) {
         self.ready.append(&mut self.held);
         if rank.failures > 0 {
             self.pause = Duration::ZERO;
@@ -71,7 +71,7 @@ impl Queue {
         }
     }
 
-    pub fn advance(&mut self, now: Instant) {
+    pub(crate) fn advance(&mut self, now: Instant) {
         if self.retry_at.is_some_and(|at| at <= now) {
             self.release((self.failed.len() / 8).clamp(MIN_RELEASED, MAX_RELEASED));
             self.ready.extend((0..MIN_RELEASED).filter_map(|_| self.held.pop_last()));

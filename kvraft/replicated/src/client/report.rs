@@ -9,7 +9,7 @@ use raft::Members;
 
 /// The memory for a reply to `INFO`, in bytes. It lists the servers of the plan, which the groups
 /// send each other in one command of at most this size.
-pub const MAX_INFO: usize = 16 << 20;
+pub(crate) const MAX_INFO: usize = 16 << 20;
 
 /// Further lines of `INFO` are ignored. A server sends far fewer.
 const MAX_FIELDS: usize = 1_024;
@@ -19,7 +19,7 @@ const MAX_FIELDS: usize = 1_024;
 const MAX_UNAPPLIED: u64 = MIN_SESSIONS as u64 / 2;
 
 /// The replies to `INFO raft groups` and `SESSION`.
-pub struct ServerReport {
+pub(crate) struct ServerReport {
     pub asked_at: Instant,
     pub peer: Peer,
     /// The addresses of its cluster.
@@ -38,7 +38,7 @@ pub struct ServerReport {
 
 /// The server behind a connection. One address can lead to several, as that of a load balancer.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub struct Peer {
+pub(crate) struct Peer {
     pub cluster: u64,
     pub server: u64,
     /// Whether it knows `ONCEAT`, and marks the errors of scripts. Version 0.6.0 does neither.
@@ -46,7 +46,7 @@ pub struct Peer {
 }
 
 /// What a server knows of its store with groups.
-pub struct StoreReport {
+pub(crate) struct StoreReport {
     pub id: u64,
     /// The group of the server.
     pub group: GroupId,
@@ -97,7 +97,7 @@ impl StoreReport {
 
 impl ServerReport {
     /// Returns `None` if the replies aren't those of a server of this workspace.
-    pub fn parse(info: &Value, session: &Value, asked_at: Instant) -> Option<Self> {
+    pub(crate) fn parse(info: &Value, session: &Value, asked_at: Instant) -> Option<Self> {
         let lines = info.as_str()?.lines().filter_map(|it| it.split_once(':'));
         let fields = Fields(lines.take(MAX_FIELDS).collect());
         let members = fields.addresses("members").take(Members::MAX_SERVERS);
@@ -135,7 +135,7 @@ impl ServerReport {
     }
 
     /// Returns whether another server belongs to the same cluster, or to the same store.
-    pub fn vouches_for(&self, other: &Self) -> bool {
+    pub(crate) fn vouches_for(&self, other: &Self) -> bool {
         match (&self.store, &other.store) {
             _ if self.peer.cluster == other.peer.cluster => true,
             (Some(own), Some(store)) if own.id == store.id && own.group != store.group => {

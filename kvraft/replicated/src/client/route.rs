@@ -6,10 +6,10 @@ use std::ops::Range;
 
 /// The name of a group, which is never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct GroupId(u64);
+pub(crate) struct GroupId(u64);
 
 impl GroupId {
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         u64::from_str_radix(text.strip_prefix('g')?, 16).ok().map(Self)
     }
 }
@@ -22,7 +22,7 @@ impl fmt::Display for GroupId {
 
 /// The servers for which a call is meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Target {
+pub(crate) enum Target {
     /// There are no groups, or the call has no key, or its group isn't known.
     Any,
     Group(GroupId),
@@ -30,7 +30,7 @@ pub enum Target {
 
 /// The owner of a slot. A later route is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Route {
+pub(crate) struct Route {
     /// Grows with each move of the slot.
     pub number: u64,
     pub group: GroupId,
@@ -38,21 +38,21 @@ pub struct Route {
 
 impl Route {
     /// Returns a number that grows when the slot is served again after the loss of a group.
-    pub fn era(self) -> u64 {
+    pub(crate) fn era(self) -> u64 {
         self.number >> u32::BITS
     }
 }
 
 /// Slots with the same route.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Run {
+pub(crate) struct Run {
     pub slots: Range<Slot>,
     pub route: Route,
 }
 
 impl Run {
     /// Reads a line such as `0-8191 3 g5f2c`.
-    pub fn parse(line: &str) -> Option<Self> {
+    pub(crate) fn parse(line: &str) -> Option<Self> {
         let mut words = line.split(' ');
         let (first, last) = words.next()?.split_once('-')?;
         let number = words.next()?.parse().ok()?;
@@ -61,13 +61,13 @@ impl Run {
     }
 }
 
-pub fn parse_slot(text: &str) -> Option<Slot> {
+pub(crate) fn parse_slot(text: &str) -> Option<Slot> {
     text.parse().ok().filter(|it| *it < SLOTS)
 }
 
 /// The only place where the copies of a write may be done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pin {
+pub(crate) enum Pin {
     /// The cluster with this id, until the slot first moves.
     Cluster(u64),
     Slot(Slot, Route),

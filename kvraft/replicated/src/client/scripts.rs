@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 const MAX_BYTES: usize = 32 << 20;
 
 #[derive(Default)]
-pub struct Scripts {
+pub(crate) struct Scripts {
     /// By their hashes.
     texts: BTreeMap<Vec<u8>, Vec<u8>>,
     bytes: usize,
@@ -18,7 +18,7 @@ pub struct Scripts {
 
 impl Scripts {
     /// Follows `SCRIPT LOAD` and `SCRIPT FLUSH`.
-    pub fn on_reply(&mut self, request: &Request, reply: &Value) {
+    pub(crate) fn on_reply(&mut self, request: &Request, reply: &Value) {
         if request.effect != Effect::Idempotent {
             return;
         }
@@ -35,7 +35,7 @@ impl Scripts {
     }
 
     /// Returns the `EVAL` for an `EVALSHA` whose script is known.
-    pub fn expand(&self, request: &Request) -> Option<Request> {
+    pub(crate) fn expand(&self, request: &Request) -> Option<Request> {
         if !request.is_script || self.texts.is_empty() {
             return None;
         }

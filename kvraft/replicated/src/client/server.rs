@@ -16,7 +16,7 @@ use std::time::Duration;
 const LOG: &str = "replicated::client";
 
 /// A server gets a call only if its last report is younger than this.
-pub const REPORT_LIFETIME: Duration = Duration::from_secs(1);
+pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(1);
 
 /// If a report takes this long, the client asks the other servers of the group. It also waits this
 /// long for the first report of a server, which may be the leader.
@@ -34,7 +34,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 /// The same if the server refuses the client. Wrong passwords delay the logins of others.
 const PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(2);
 
-pub struct Server {
+pub(crate) struct Server {
     pub address: String,
     /// Its group, by its own last report or else by the plan.
     pub group: Option<GroupId>,
@@ -62,7 +62,7 @@ enum State {
 }
 
 impl Server {
-    pub fn new(address: &str) -> Self {
+    pub(crate) fn new(address: &str) -> Self {
         Self {
             address: address.into(),
             group: None,
@@ -78,28 +78,28 @@ impl Server {
         }
     }
 
-    pub fn belongs_to(&self, target: Target) -> bool {
+    pub(crate) fn belongs_to(&self, target: Target) -> bool {
         match target {
             Target::Any => !self.has_left,
             Target::Group(group) => self.group == Some(group),
         }
     }
 
-    pub fn leads(&self, target: Target) -> bool {
+    pub(crate) fn leads(&self, target: Target) -> bool {
         self.belongs_to(target) && self.report().is_some_and(|it| it.leads)
     }
 
-    pub fn connection(&mut self) -> Option<&mut Connection> {
+    pub(crate) fn connection(&mut self) -> Option<&mut Connection> {
         self.connection.as_mut()
     }
 
-    pub fn report(&self) -> Option<&ServerReport> {
+    pub(crate) fn report(&self) -> Option<&ServerReport> {
         if let State::Reported { report, .. } = &self.state { Some(report) } else { None }
     }
 
     /// Drops the servers of all groups from its report, once the topology has them. Otherwise the
     /// memory would grow with the square of their number.
-    pub fn forget_plan(&mut self) {
+    pub(crate) fn forget_plan(&mut self) {
         if let State::Reported { report, .. } = &mut self.state
             && let Some(store) = &mut report.store
         {
@@ -108,11 +108,11 @@ impl Server {
     }
 
     /// Returns whether the address isn't the server's own, so that it may lead to others too.
-    pub fn may_be_balancer(&self) -> bool {
+    pub(crate) fn may_be_balancer(&self) -> bool {
         self.report().is_some_and(|it| !it.members.contains(&self.address))
     }
 
-    pub fn is_untried(&self) -> bool {
+    pub(crate) fn is_untried(&self) -> bool {
         matches!(self.state, State::Unknown)
     }
 
@@ -124,44 +124,44 @@ impl Server {
         }
     }
 
-    pub fn is_late(&self, now: Instant) -> bool {
+    pub(crate) fn is_late(&self, now: Instant) -> bool {
         self.delay(now) >= REPORT_LATE
     }
 
-    pub fn answers(&self, now: Instant) -> bool {
+    pub(crate) fn answers(&self, now: Instant) -> bool {
         self.report().is_some() && self.delay(now) < REPORT_MISSING
     }
 
-    pub fn is_usable(&self, now: Instant) -> bool {
+    pub(crate) fn is_usable(&self, now: Instant) -> bool {
         let is_well = self.report().is_some_and(|it| it.trouble.is_none());
         is_well && self.was_own && !self.is_outdated && self.answers(now)
     }
 
     /// Returns whether its report is young, and was requested at `since` or later.
-    pub fn has_fresh_report(&self, since: Instant, now: Instant) -> bool {
+    pub(crate) fn has_fresh_report(&self, since: Instant, now: Instant) -> bool {
         let State::Reported { report, at } = &self.state else { return false };
         now < *at + REPORT_LIFETIME && report.asked_at >= since
     }
 
     /// Returns the kind of its failure, if waiting doesn't help.
-    pub fn refusal(&self) -> Option<ErrorKind> {
+    pub(crate) fn refusal(&self) -> Option<ErrorKind> {
         let State::Failed(error) = &self.state else { return None };
         (error.kind() != ErrorKind::Unavailable).then(|| error.kind())
     }
 
-    pub fn pause(&mut self, why: ErrorKind, now: Instant) {
+    pub(crate) fn pause(&mut self, why: ErrorKind, now: Instant) {
         let is_refusal = why != ErrorKind::Unavailable;
         self.paused_until =
             now + if is_refusal { PAUSE_AFTER_REFUSAL } else { PAUSE_AFTER_FAILURE };
     }
 
-    pub fn close(&mut self, sockets: &mut dyn Sockets) {
+    pub(crate) fn close(&mut self, sockets: &mut dyn Sockets) {
         if let Some(connection) = self.connection.take() {
             sockets.close(connection.link);
         }
     }
 
-    pub fn fail(&mut self, error: Error, sockets: &mut dyn Sockets, now: Instant) {
+    pub(crate) fn fail(&mut self, error: Error, sockets: &mut dyn Sockets, now: Instant) {
         if !matches!(&self.state, State::Failed(last) if last.kind() == error.kind()) {
             log::warn!(target: LOG, "can't use {}: {}", self.address, error.message());
         }
@@ -172,7 +172,7 @@ impl Server {
     }
 
     /// Asks for a report, unless it has been asked within `interval`.
-    pub fn ask(
+    pub(crate) fn ask(
         &mut self,
         interval: Duration,
         settings: &Settings,
@@ -205,7 +205,11 @@ impl Server {
     }
 
     /// Returns whether a new report has arrived.
-    pub fn take_report(&mut self, sockets: &mut dyn Sockets, now: Instant) -> Result<bool, Error> {
+    pub(crate) fn take_report(
+        &mut self,
+        sockets: &mut dyn Sockets,
+        now: Instant,
+    ) -> Result<bool, Error> {
         let Some(connection) = &mut self.connection else { return Ok(false) };
         let mut is_new = false;
         while let Some(Event::Report { report, routes }) = connection.next_event()? {
@@ -222,7 +226,7 @@ impl Server {
         Ok(is_new)
     }
 
-    pub fn describe(&self, now: Instant) -> String {
+    pub(crate) fn describe(&self, now: Instant) -> String {
         let state = match &self.state {
             State::Failed(error) => error.message(),
             State::Reported { report, .. } if self.answers(now) => {

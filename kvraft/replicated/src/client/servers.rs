@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// members of the largest cluster fit.
 const MAX_WATCHED: usize = 2 * Members::MAX_SERVERS;
 
-pub struct Servers {
+pub(crate) struct Servers {
     /// The user's addresses come first. They are never dropped. The servers beyond the
     /// [watched](Self::watched) ones stay only while their groups have calls.
     pub all: Vec<Server>,
@@ -29,7 +29,7 @@ pub struct Servers {
 }
 
 impl Servers {
-    pub fn new(addresses: &[String], now: Instant) -> Self {
+    pub(crate) fn new(addresses: &[String], now: Instant) -> Self {
         let mut seen = BTreeSet::new();
         let all: Vec<_> =
             addresses.iter().filter(|it| seen.insert(*it)).map(|it| Server::new(it)).collect();
@@ -43,7 +43,7 @@ impl Servers {
 
     /// Iterates over the places of the servers that can get a target's calls. Their number doesn't
     /// grow with the store.
-    pub fn places(&self, target: Target) -> impl Iterator<Item = usize> {
+    pub(crate) fn places(&self, target: Target) -> impl Iterator<Item = usize> {
         let own = match target {
             Target::Any => None,
             Target::Group(group) => self.further.get(&group),
@@ -55,12 +55,12 @@ impl Servers {
         self.places(target).map(|place| &self.all[place])
     }
 
-    pub fn find(&mut self, target: Target, address: &str) -> Option<&mut Server> {
+    pub(crate) fn find(&mut self, target: Target, address: &str) -> Option<&mut Server> {
         let place = self.places(target).find(|place| self.all[*place].address == address)?;
         Some(&mut self.all[place])
     }
 
-    pub fn connection(&mut self, link: usize) -> Option<&mut Connection> {
+    pub(crate) fn connection(&mut self, link: usize) -> Option<&mut Connection> {
         self.all.iter_mut().filter_map(Server::connection).find(|it| it.link == link)
     }
 
@@ -70,7 +70,7 @@ impl Servers {
 
     /// Takes what has arrived, and returns whether there is news. Afterwards, all reports are from
     /// the client's store, if it has chosen one.
-    pub fn take_reports(
+    pub(crate) fn take_reports(
         &mut self,
         topology: &mut Topology,
         sockets: &mut dyn Sockets,
@@ -114,7 +114,7 @@ impl Servers {
     }
 
     /// Passes on what servers have replied to `ROUTES`. Returns whether any has.
-    pub fn take_routes(&mut self, topology: &mut Topology) -> bool {
+    pub(crate) fn take_routes(&mut self, topology: &mut Topology) -> bool {
         let mut has_any = false;
         for server in self.all.iter_mut().filter(|it| it.was_own) {
             for run in std::mem::take(&mut server.new_routes) {
@@ -161,7 +161,7 @@ impl Servers {
     /// Adds new members. Drops old ones only on a leader's word, since followers can be behind. A
     /// group that has left stays while it is `in_use`: only it can answer the writes pinned to it.
     /// [`follow_calls`](Self::follow_calls) must come next.
-    pub fn follow_members(
+    pub(crate) fn follow_members(
         &mut self,
         topology: &Topology,
         in_use: impl Fn(GroupId) -> bool,
@@ -205,7 +205,7 @@ impl Servers {
 
     /// Adds the missing servers of the groups that have calls, and drops those of other groups
     /// unless they are watched.
-    pub fn follow_calls(
+    pub(crate) fn follow_calls(
         &mut self,
         topology: &Topology,
         groups: impl Iterator<Item = GroupId>,
@@ -237,17 +237,17 @@ impl Servers {
         }
     }
 
-    pub fn is_usable(&self, target: Target, address: &str, now: Instant) -> bool {
+    pub(crate) fn is_usable(&self, target: Target, address: &str, now: Instant) -> bool {
         self.candidates(target).any(|it| it.address == address && it.is_usable(now))
     }
 
-    pub fn is_any_usable(&self, now: Instant) -> bool {
+    pub(crate) fn is_any_usable(&self, now: Instant) -> bool {
         self.all.iter().any(|it| it.is_usable(now))
     }
 
     /// Returns the server for new calls: the group's leader, another one of its servers, or else a
     /// server that forwards them. Those that have `failed_at` some time come last.
-    pub fn best(
+    pub(crate) fn best(
         &self,
         target: Target,
         failed_at: &BTreeMap<String, Instant>,
@@ -273,7 +273,7 @@ impl Servers {
     }
 
     /// Returns an error if no server can be used, and waiting doesn't help.
-    pub fn refusal(&self, topology: &Topology, now: Instant) -> Option<Error> {
+    pub(crate) fn refusal(&self, topology: &Topology, now: Instant) -> Option<Error> {
         let is_undecided = topology.cluster.is_none() && self.has_tried_all(now);
         let refusals: Vec<_> = self.all.iter().filter_map(Server::refusal).collect();
         if is_undecided && refusals.contains(&ErrorKind::Denied) {
@@ -300,7 +300,7 @@ impl Servers {
     }
 
     /// Describes the servers of a group, or all if none of them is known.
-    pub fn describe(&self, target: Target, now: Instant) -> String {
+    pub(crate) fn describe(&self, target: Target, now: Instant) -> String {
         let is_known = self.candidates(target).any(|it| it.belongs_to(target));
         let servers = self
             .candidates(target)

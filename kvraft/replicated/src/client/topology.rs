@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// Reports add no groups beyond this number: one for each slot, and as many that have left.
 const MAX_GROUPS: usize = 2 * SLOTS as usize;
 
-pub struct Topology {
+pub(crate) struct Topology {
     service: Hosted,
     /// The cluster to which the client has first connected, or which the user has named.
     pub cluster: Option<u64>,
@@ -39,7 +39,7 @@ struct Group {
 }
 
 impl Topology {
-    pub fn new(settings: &Settings) -> Self {
+    pub(crate) fn new(settings: &Settings) -> Self {
         Self {
             service: settings.service,
             cluster: settings.cluster,
@@ -54,12 +54,12 @@ impl Topology {
     }
 
     /// Returns whether the client may choose the cluster of a server.
-    pub fn may_choose(&self, report: &ServerReport) -> bool {
+    pub(crate) fn may_choose(&self, report: &ServerReport) -> bool {
         self.store.is_none_or(|id| report.store.as_ref().is_some_and(|it| it.id == id))
     }
 
     /// Learns from a report. Fails if it is from another cluster.
-    pub fn admit(&mut self, report: &ServerReport) -> Result<(), Error> {
+    pub(crate) fn admit(&mut self, report: &ServerReport) -> Result<(), Error> {
         let cluster = report.peer.cluster;
         let is_first = self.cluster == Some(cluster) && self.may_choose(report);
         if !is_first && self.group_of(cluster).is_none() && !self.is_further_group(report) {
@@ -132,39 +132,39 @@ impl Topology {
         }
     }
 
-    pub fn learn_route(&mut self, run: Run) {
+    pub(crate) fn learn_route(&mut self, run: Run) {
         let route = Some(run.route);
         self.routes.update(run.slots, |known| (route > *known).then_some(route));
     }
 
-    pub fn has_groups(&self) -> bool {
+    pub(crate) fn has_groups(&self) -> bool {
         !self.groups.is_empty()
     }
 
     /// Returns whether the keys of the client's database are spread over the groups.
-    pub fn is_split(&self) -> bool {
+    pub(crate) fn is_split(&self) -> bool {
         self.is_split && self.service == Hosted::Store { database: 0 }
     }
 
-    pub fn group_of(&self, cluster: u64) -> Option<GroupId> {
+    pub(crate) fn group_of(&self, cluster: u64) -> Option<GroupId> {
         self.clusters.get(&cluster).copied()
     }
 
-    pub fn has_left(&self, group: GroupId) -> bool {
+    pub(crate) fn has_left(&self, group: GroupId) -> bool {
         self.plan_version > 0 && self.groups.get(&group).is_none_or(|it| !it.is_in_plan)
     }
 
-    pub fn addresses_of(&self, group: GroupId) -> &[String] {
+    pub(crate) fn addresses_of(&self, group: GroupId) -> &[String] {
         self.groups.get(&group).map_or(&[], |it| &it.addresses)
     }
 
     /// Iterates over the servers of all groups, also of those that have left.
-    pub fn addresses(&self) -> impl Iterator<Item = (GroupId, &String)> {
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = (GroupId, &String)> {
         self.groups.iter().flat_map(|(id, group)| group.addresses.iter().map(|it| (*id, it)))
     }
 
     /// Returns the slot of a request, or `None` if it belongs to no single group.
-    pub fn slot(&self, request: &Request) -> Option<Slot> {
+    pub(crate) fn slot(&self, request: &Request) -> Option<Slot> {
         let Hosted::Store { database } = self.service else { return None };
         match request.needs {
             Needs::Slot(_) | Needs::Database if !self.is_split() => {
@@ -176,7 +176,7 @@ impl Topology {
     }
 
     /// Returns where a request belongs now, if that is known.
-    pub fn pin(&self, request: &Request) -> Option<Pin> {
+    pub(crate) fn pin(&self, request: &Request) -> Option<Pin> {
         if !self.has_groups() {
             return self.cluster.map(Pin::Cluster);
         }
@@ -185,12 +185,12 @@ impl Topology {
     }
 
     /// Names the group of a pin from before the first join, so that any server can forward it.
-    pub fn resolve(&self, pin: Pin) -> Pin {
+    pub(crate) fn resolve(&self, pin: Pin) -> Pin {
         let Pin::Cluster(cluster) = pin else { return pin };
         self.group_of(cluster).map_or(pin, |group| Pin::Slot(0, Route { number: 0, group }))
     }
 
-    pub fn target(&self, pin: Option<Pin>) -> Target {
+    pub(crate) fn target(&self, pin: Option<Pin>) -> Target {
         match pin.map(|it| self.resolve(it)) {
             Some(Pin::Slot(_, route)) => Target::Group(route.group),
             _ => Target::Any,

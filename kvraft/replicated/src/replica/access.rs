@@ -11,8 +11,6 @@ use serde::de::DeserializeOwned;
 
 /// A [`Machine`] that a [`Client`](crate::Client) can read. A closure can't travel to another
 /// process, so the client sends a query.
-///
-/// Added in version 0.6.0.
 pub trait Queryable: Machine {
     /// A question about the state.
     type Query: Serialize + DeserializeOwned;
@@ -26,25 +24,25 @@ pub trait Queryable: Machine {
 }
 
 /// Answers an encoded query.
-pub type AnswerQuery<M> = fn(&M, &[u8]) -> Result<Reply, Error>;
+pub(crate) type AnswerQuery<M> = fn(&M, &[u8]) -> Result<Reply, Error>;
 
 /// What a server offers to clients.
-pub struct Access<M> {
+pub(crate) struct Access<M> {
     pub serves_calls: bool,
     pub queries: Option<AnswerQuery<M>>,
     pub password: Option<String>,
 }
 
 impl<M> Access<M> {
-    pub const NONE: Self = Self { serves_calls: false, queries: None, password: None };
+    pub(crate) const NONE: Self = Self { serves_calls: false, queries: None, password: None };
 
-    pub fn has_clients(&self) -> bool {
+    pub(crate) fn has_clients(&self) -> bool {
         self.serves_calls || self.queries.is_some()
     }
 
     /// Checks that clients and operators can't take each other's place. Only the operators'
     /// password opens the port to other machines.
-    pub fn check(&self, operator_password: Option<&str>) -> Result<(), &'static str> {
+    pub(crate) fn check(&self, operator_password: Option<&str>) -> Result<(), &'static str> {
         match (self.password.as_deref(), operator_password) {
             (Some(_), _) if !self.has_clients() => {
                 Err("`client_password` needs `serve_calls` or `serve_queries`")
@@ -78,8 +76,6 @@ impl<M: Machine> Builder<M> {
     /// operation that can be decoded, and `apply` must not panic for it.
     ///
     /// Without passwords, all users of this machine can call, and no other machine.
-    ///
-    /// Added in version 0.6.0.
     pub fn serve_calls(mut self) -> Self {
         self.access.serves_calls = true;
         self.options.max_clients = MAX_CONNECTIONS;
@@ -88,8 +84,6 @@ impl<M: Machine> Builder<M> {
 
     /// Lets a [`Client`](crate::Client) send queries to this server, as
     /// [`serve_calls`](Self::serve_calls) does for calls.
-    ///
-    /// Added in version 0.6.0.
     pub fn serve_queries(mut self) -> Self
     where
         M: Queryable,
@@ -106,8 +100,6 @@ impl<M: Machine> Builder<M> {
     /// Sets the password of a [`Client`](crate::Client), which permits no administration. A server
     /// with clients has both this and another [`password`](Self::password), or neither. A line
     /// break at its end is ignored.
-    ///
-    /// Added in version 0.6.0.
     pub fn client_password(mut self, password: impl Into<String>) -> Self {
         self.access.password = Some(password.into().trim_end_matches(['\r', '\n']).into());
         self

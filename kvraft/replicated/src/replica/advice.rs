@@ -8,7 +8,7 @@ use runtime::internal::{Cause, cause_of};
 use runtime::{JournalError, Remedy};
 use std::path::Path;
 
-pub const WORDING: Wording = Wording { error: |error| host(error).to_string(), warning };
+pub(crate) const WORDING: Wording = Wording { error: |error| host(error).to_string(), warning };
 
 const MAKE_CERTIFICATES: &str = if runtime::internal::HAS_TLS {
     "Make them with `replicated::create_certificates`, and pass their directory to \
@@ -17,7 +17,7 @@ const MAKE_CERTIFICATES: &str = if runtime::internal::HAS_TLS {
     "Turn on the feature `tls` of `replicated` in Cargo.toml, and use `Builder::certificates`"
 };
 
-pub fn host(error: &HostError) -> ServerError {
+pub(crate) fn host(error: &HostError) -> ServerError {
     let kind = match error {
         HostError::OtherServer { .. }
         | HostError::BesideData(_)
@@ -60,7 +60,7 @@ pub fn host(error: &HostError) -> ServerError {
     ServerError::new(kind, message)
 }
 
-pub fn kind_of(error: &runtime::Error) -> Kind {
+pub(crate) fn kind_of(error: &runtime::Error) -> Kind {
     match cause_of(error) {
         Cause::AddressInUse => Kind::AddressInUse,
         Cause::FolderInUse => Kind::DirectoryInUse,
@@ -89,7 +89,7 @@ fn warning(warning: &Warning) -> String {
     }
 }
 
-pub fn admin(error: &AdminError) -> ServerError {
+pub(crate) fn admin(error: &AdminError) -> ServerError {
     let kind = match error {
         AdminError::NoUsableServer(_) | AdminError::InvalidAnswer { .. } => Kind::Unreachable,
         AdminError::Refused(_) => Kind::Refused,
@@ -125,7 +125,7 @@ fn unusable(why: &Unusable) -> String {
     format!("{why}{advice}")
 }
 
-pub fn delay(delay: &Delay) -> String {
+pub(crate) fn delay(delay: &Delay) -> String {
     format!("{delay}{}", for_delay(delay))
 }
 
@@ -136,7 +136,7 @@ fn for_delay(delay: &Delay) -> &'static str {
     }
 }
 
-pub fn backup(error: &BackupError) -> ServerError {
+pub(crate) fn backup(error: &BackupError) -> ServerError {
     let advice = match error.first_cause() {
         BackupError::WouldLose(_) => {
             "\nName more data directories if there are any, or save the rest with \
@@ -158,7 +158,7 @@ pub fn backup(error: &BackupError) -> ServerError {
     ServerError::new(kind, format!("{error}{advice}"))
 }
 
-pub fn restore(file: &Path, error: &RestoreError) -> ServerError {
+pub(crate) fn restore(file: &Path, error: &RestoreError) -> ServerError {
     let advice = match error {
         RestoreError::SeveralGroups => ", so it is of the key/value store, and not of a `Machine`",
         _ => "",

@@ -10,9 +10,9 @@ use std::sync::{Arc, Mutex};
 const METRIC: &str = "kvraft_feed_waiting_rows";
 
 /// The server counts once a second, and does nothing else meanwhile.
-pub const MAX_COUNTED: usize = 100_000;
+pub(crate) const MAX_COUNTED: usize = 100_000;
 
-pub trait Backlog<M>: Send + Sync {
+pub(crate) trait Backlog<M>: Send + Sync {
     /// Counts the rows after the cursor, up to [`MAX_COUNTED`]. Returns `None` if the cursor isn't
     /// a key of the table.
     fn waiting_rows(&self, service: &MachineService<M>) -> Option<usize>;
@@ -20,20 +20,20 @@ pub trait Backlog<M>: Send + Sync {
 
 /// The feeds of a server, by their names. A feed stays when the program drops it, because a task
 /// that has died is a usual cause of a backlog.
-pub struct Backlogs<M>(Mutex<BTreeMap<String, Arc<dyn Backlog<M>>>>);
+pub(crate) struct Backlogs<M>(Mutex<BTreeMap<String, Arc<dyn Backlog<M>>>>);
 
 impl<M> Backlogs<M> {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Mutex::default())
     }
 
-    pub fn add(&self, feed: &str, backlog: Arc<dyn Backlog<M>>) {
+    pub(crate) fn add(&self, feed: &str, backlog: Arc<dyn Backlog<M>>) {
         // The program's closure is dropped without the lock.
         let _replaced = lock(&self.0).insert(feed.into(), backlog);
     }
 
     /// Returns the metric in the text format of Prometheus.
-    pub fn metrics(&self, service: &MachineService<M>) -> String {
+    pub(crate) fn metrics(&self, service: &MachineService<M>) -> String {
         let feeds = lock(&self.0).clone();
         if feeds.is_empty() {
             return String::new();

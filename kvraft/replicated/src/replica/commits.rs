@@ -14,14 +14,14 @@ use std::time::Duration;
 const IDLE: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
-pub struct CommitAnnouncer {
+pub(crate) struct CommitAnnouncer {
     /// The highest commit index for which an announcement was planned.
     commit: Index,
     due: Option<Instant>,
 }
 
 impl CommitAnnouncer {
-    pub fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+    pub(crate) fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let raft = server.server().raft().status();
         let has_entries_in_flight = raft.commit < raft.last.index;
         if !raft.is_leader || has_entries_in_flight {
@@ -35,7 +35,7 @@ impl CommitAnnouncer {
         }
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.due
     }
 }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-pub const LOG: &str = "replicated::comparison";
+pub(crate) const LOG: &str = "replicated::comparison";
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -68,7 +68,7 @@ struct Peer {
 }
 
 #[derive(Default)]
-pub struct Comparison {
+pub(crate) struct Comparison {
     run: Option<u64>,
     peers: BTreeMap<NodeId, Peer>,
     /// `None` while there is no other server.
@@ -90,7 +90,7 @@ pub struct Comparison {
 
 impl Comparison {
     /// `wants_format_2` goes into this server's reports.
-    pub fn advance<M: Machine>(
+    pub(crate) fn advance<M: Machine>(
         &mut self,
         server: &mut Server<MachineService<M>>,
         cx: &mut Cx<'_, MachineService<M>>,
@@ -237,21 +237,21 @@ impl Comparison {
     }
 
     /// Returns whether a server has sent a report lately. Version 0.4.0 sends none.
-    pub fn has_reported(&self, server: NodeId, now: Instant) -> bool {
+    pub(crate) fn has_reported(&self, server: NodeId, now: Instant) -> bool {
         self.peers.get(&server).is_some_and(|peer| now < peer.heard_at + REPORT_LIFETIME)
     }
 
     /// Returns the lowest level of the running servers' programs.
-    pub fn lowest_level(&self, own: u16, now: Instant) -> u16 {
+    pub(crate) fn lowest_level(&self, own: u16, now: Instant) -> u16 {
         let running = self.peers.iter().filter(|(id, _)| self.has_reported(**id, now));
         running.map(|(_, peer)| peer.level).fold(own, u16::min)
     }
 
-    pub fn does_peer_want_format_2(&self, now: Instant) -> bool {
+    pub(crate) fn does_peer_want_format_2(&self, now: Instant) -> bool {
         self.peers.iter().any(|(id, peer)| peer.wants_format_2 && self.has_reported(*id, now))
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.report_at.into_iter().chain(self.work_at).min()
     }
 }

@@ -13,12 +13,12 @@ use std::collections::BTreeMap;
 const INSERTS: &str = "\0";
 
 /// Returns the name under which a feed stores its [tallies](super::tally).
-pub fn name_of_tallies(feed: &str) -> String {
+pub(crate) fn name_of_tallies(feed: &str) -> String {
     format!("\0tallies {feed}")
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Cursors {
+pub(crate) struct Cursors {
     /// The last term of this cluster whose leader has got a token, or 0.
     pub term: u64,
     /// The token of that term, or of the cluster from whose backup this one was restored.
@@ -27,7 +27,7 @@ pub struct Cursors {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Cursor {
+pub(crate) struct Cursor {
     /// The encoded key of the last row that is delivered. Empty if the feed begins again.
     pub key: Bytes,
     /// How often the cursor has moved.
@@ -36,7 +36,7 @@ pub struct Cursor {
 
 /// Says that the rows of a feed are delivered, up to a new cursor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct CursorMove {
+pub(crate) struct CursorMove {
     pub feed: String,
     /// The term of the leader that has delivered the rows.
     pub term: u64,
@@ -44,13 +44,13 @@ pub struct CursorMove {
 }
 
 impl Cursors {
-    pub fn of(&self, feed: &str) -> Option<&Cursor> {
+    pub(crate) fn of(&self, feed: &str) -> Option<&Cursor> {
         self.by_feed.get(feed)
     }
 
     /// Makes the token of a term. Only a cluster's first token depends on a clock, so a cluster
     /// that lives on after its backup was restored stays below the new cluster.
-    pub fn fence(&mut self, term: u64, time_of_day: u64) {
+    pub(crate) fn fence(&mut self, term: u64, time_of_day: u64) {
         if term > self.term {
             let least = if self.term == 0 { time_of_day } else { 0 };
             self.fencing_token = self.fencing_token.saturating_add(1).max(least);
@@ -64,7 +64,7 @@ impl Cursors {
     /// 1. A leader delivers the rows 11 to 30, and is deposed before it moves the cursor.
     /// 2. The next leader delivers the rows 11 to 20. The receiver replaces all rows after 10.
     /// 3. The first leader's move arrives. The rows 21 to 30 would never be delivered again.
-    pub fn move_cursor(&mut self, CursorMove { feed, term, to }: &CursorMove) -> bool {
+    pub(crate) fn move_cursor(&mut self, CursorMove { feed, term, to }: &CursorMove) -> bool {
         if *term != self.term {
             return false;
         }
@@ -75,7 +75,7 @@ impl Cursors {
     }
 
     /// Adds the inserts of all tables, for the snapshot of the entry `index`.
-    pub fn add_inserts(&mut self, index: u64, inserts: &[Inserts]) {
+    pub(crate) fn add_inserts(&mut self, index: u64, inserts: &[Inserts]) {
         if !inserts.is_empty() {
             let cursor = Cursor { key: labgob::encode(&inserts).into(), moves: index };
             self.by_feed.insert(INSERTS.into(), cursor);
@@ -83,13 +83,13 @@ impl Cursors {
     }
 
     /// Removes the inserts from a snapshot. Version 0.8.0 passes those of an earlier one on.
-    pub fn take_inserts(&mut self, index: u64) -> Option<Vec<Inserts>> {
+    pub(crate) fn take_inserts(&mut self, index: u64) -> Option<Vec<Inserts>> {
         let cursor = self.by_feed.remove(INSERTS).filter(|it| it.moves == index)?;
         labgob::decode(&cursor.key).ok()
     }
 
     /// Prepares for a new cluster, whose terms begin again.
-    pub fn for_new_cluster(&mut self) {
+    pub(crate) fn for_new_cluster(&mut self) {
         self.term = 0;
     }
 }

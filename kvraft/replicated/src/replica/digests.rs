@@ -25,13 +25,13 @@ const COST_OF_COPY: usize = 4;
 const STEP: Budget = Budget(512 << 10);
 
 /// How many digests of replies a server keeps. Another server may be this many operations behind.
-pub const MAX_REPLIES: usize = 1 << 16;
+pub(crate) const MAX_REPLIES: usize = 1 << 16;
 
 /// How many digests of states a server keeps.
-pub const MAX_STATES: usize = 16;
+pub(crate) const MAX_STATES: usize = 16;
 
 #[derive(Default)]
-pub struct OwnDigests {
+pub(crate) struct OwnDigests {
     /// False if there is no other server.
     pub is_on: bool,
     /// `None` once a snapshot has replaced the initial state.
@@ -61,18 +61,18 @@ struct Hashing {
 }
 
 impl OwnDigests {
-    pub fn set_initial(&mut self, machine: &impl Serialize) {
+    pub(crate) fn set_initial(&mut self, machine: &impl Serialize) {
         if let Ok(found) = digest::of_state(machine, Budget::UNLIMITED) {
             (self.initial, self.has_tables) = (found.digest, found.has_tables);
         }
     }
 
-    pub fn on_load(&mut self, garbage: &mut Garbage) {
+    pub(crate) fn on_load(&mut self, garbage: &mut Garbage) {
         self.initial = None;
         self.give_up(garbage);
     }
 
-    pub fn on_reply(&mut self, index: u64, reply: &impl Serialize) {
+    pub(crate) fn on_reply(&mut self, index: u64, reply: &impl Serialize) {
         if self.is_on
             && let Ok(digest) = digest::of_reply(reply, &mut self.shapes)
         {
@@ -86,13 +86,13 @@ impl OwnDigests {
 
     /// Returns how long to wait after a state was hashed. The server does nothing else while it
     /// hashes all that isn't in tables.
-    pub fn pause(&self) -> Duration {
+    pub(crate) fn pause(&self) -> Duration {
         PAUSE_PER_BYTE * u32::try_from(self.root_cost).unwrap_or(u32::MAX)
     }
 
     /// Returns the highest rank of the rounds that begin between two times, if this server takes
     /// part in that round.
-    pub fn rank_of_round(&self, before: Duration, now: Duration) -> Option<u32> {
+    pub(crate) fn rank_of_round(&self, before: Duration, now: Duration) -> Option<u32> {
         let [last, next] = [before, now].map(|time| time.as_secs() / ROUND_SECONDS);
         let rank = (last ^ next).checked_ilog2()?;
         let has_time = self.pause().as_secs() / ROUND_SECONDS < 1 << rank;
@@ -102,7 +102,7 @@ impl OwnDigests {
 
     /// Begins to hash the state after the entry `index`. The work for an earlier state isn't lost,
     /// because the tables remember it.
-    pub fn on_round(
+    pub(crate) fn on_round(
         &mut self,
         machine: &impl Serialize,
         index: u64,
@@ -115,13 +115,13 @@ impl OwnDigests {
     }
 
     /// Begins to hash a state that has stayed the same for a while. Idle servers have the same one.
-    pub fn on_idle(&mut self, machine: &impl Serialize, index: u64, changes: u64) {
+    pub(crate) fn on_idle(&mut self, machine: &impl Serialize, index: u64, changes: u64) {
         if self.hashing.is_none() && !self.has_state(index) {
             self.begin(machine, index, changes, 0);
         }
     }
 
-    pub fn has_state(&self, index: u64) -> bool {
+    pub(crate) fn has_state(&self, index: u64) -> bool {
         self.states.back().is_some_and(|(last, _)| *last == index)
     }
 
@@ -142,12 +142,12 @@ impl OwnDigests {
         }
     }
 
-    pub fn is_hashing(&self) -> bool {
+    pub(crate) fn is_hashing(&self) -> bool {
         self.hashing.is_some()
     }
 
     /// Hashes some rows.
-    pub fn work<M: Machine>(&mut self, garbage: &mut Garbage) {
+    pub(crate) fn work<M: Machine>(&mut self, garbage: &mut Garbage) {
         let Some(Hashing { state, index, changes, .. }) = &mut self.hashing else { return };
         let (index, changes, mut budget) = (*index, *changes, STEP);
         if let Ok(false) = state.hash_rows(&mut budget) {

@@ -12,16 +12,16 @@ use std::mem::discriminant;
 use std::time::Duration;
 
 /// The pause before an entry is asked for again.
-pub const RETRY_PAUSE: Duration = Duration::from_millis(250);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// What the program of a server needs.
 #[derive(Clone, Copy)]
-pub struct Needs {
+pub(crate) struct Needs {
     pub format_2: bool,
     pub fencing_token: bool,
 }
 
-pub struct Duties {
+pub(crate) struct Duties {
     /// When the server has started, in microseconds since 1970.
     time_of_day: u64,
     /// The entry that this leader has proposed and still needs, and when to propose it again.
@@ -40,12 +40,12 @@ enum Raise {
 }
 
 impl Duties {
-    pub fn new(time_of_day: u64) -> Self {
+    pub(crate) fn new(time_of_day: u64) -> Self {
         Self { time_of_day, proposed: None, wants_level: false, raise: Raise::Idle }
     }
 
     /// Proposes what is needed. `term` is that of this server, if it leads and is up to date.
-    pub fn lead<M: Machine>(
+    pub(crate) fn lead<M: Machine>(
         &mut self,
         server: &mut Server<MachineService<M>>,
         cx: &mut Cx<'_, MachineService<M>>,
@@ -78,7 +78,7 @@ impl Duties {
     }
 
     /// Returns whether to begin the call that raises the state's level.
-    pub fn take_raise(&mut self, is_needed: bool, now: Instant) -> bool {
+    pub(crate) fn take_raise(&mut self, is_needed: bool, now: Instant) -> bool {
         if matches!(self.raise, Raise::PausedUntil(at) if at <= now) {
             self.raise = Raise::Idle;
         }
@@ -90,11 +90,11 @@ impl Duties {
     }
 
     /// Notes that this call has ended. Only the state shows whether it has worked.
-    pub fn on_raise_ended(&mut self, now: Instant) {
+    pub(crate) fn on_raise_ended(&mut self, now: Instant) {
         self.raise = Raise::PausedUntil(now + RETRY_PAUSE);
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         let raise = if let Raise::PausedUntil(at) = self.raise { Some(at) } else { None };
         self.proposed.as_ref().map(|(_, at)| *at).into_iter().chain(raise).min()
     }

@@ -132,7 +132,7 @@ where
     /// row, and can drop the rows that a restore has lost.
     ///
     /// This feed and its clones remember that the batch is done, so make the feed outside of your
-    /// loop. Added in version 0.6.0.
+    /// loop.
     #[must_use]
     pub fn announce_leaders(self) -> Self {
         Self { announced: Some(Arc::default()), ..self }

@@ -10,7 +10,7 @@ use kvraft_host::metrics::{Metric, Metrics, Section, metric};
 use std::sync::Arc;
 
 /// Gives all operations to the server's own gateway, wakes clients, and adds the metrics.
-pub struct WithMetrics<M: Machine>(pub(super) Arc<Shared<M>>);
+pub(crate) struct WithMetrics<M: Machine>(pub(super) Arc<Shared<M>>);
 
 impl<M: Machine> Dispatch<MachineService<M>> for WithMetrics<M> {
     fn take_woken(&mut self, clients: &mut Vec<usize>) {

@@ -13,7 +13,7 @@ use super::duties::RETRY_PAUSE;
 use labrpc::Instant;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum NewCluster {
+pub(crate) enum NewCluster {
     AsksAt(Instant),
     HasAsked,
     /// The cluster is new if the state is unused at this index.
@@ -24,20 +24,20 @@ pub enum NewCluster {
 }
 
 impl NewCluster {
-    pub fn new(level: u16) -> Self {
+    pub(crate) fn new(level: u16) -> Self {
         if level == 0 { Self::No } else { Self::AsksAt(Instant::ZERO) }
     }
 
-    pub fn is_possible(self) -> bool {
+    pub(crate) fn is_possible(self) -> bool {
         self != Self::No
     }
 
-    pub fn is_certain(self) -> bool {
+    pub(crate) fn is_certain(self) -> bool {
         self == Self::Yes
     }
 
     /// Takes what this server's state looks like after the entry `applied`.
-    pub fn update(&mut self, is_unused_below_level: bool, applied: u64) {
+    pub(crate) fn update(&mut self, is_unused_below_level: bool, applied: u64) {
         if !is_unused_below_level {
             *self = Self::No;
         } else if matches!(*self, Self::WaitsFor(index) if index <= applied) {
@@ -46,7 +46,7 @@ impl NewCluster {
     }
 
     /// Returns whether to ask the leader now.
-    pub fn take_question(&mut self, now: Instant) -> bool {
+    pub(crate) fn take_question(&mut self, now: Instant) -> bool {
         let is_due = matches!(*self, Self::AsksAt(at) if at <= now);
         if is_due {
             *self = Self::HasAsked;
@@ -54,19 +54,19 @@ impl NewCluster {
         is_due
     }
 
-    pub fn on_index(&mut self, index: u64) {
+    pub(crate) fn on_index(&mut self, index: u64) {
         if *self == Self::HasAsked {
             *self = Self::WaitsFor(index);
         }
     }
 
-    pub fn on_failure(&mut self, now: Instant) {
+    pub(crate) fn on_failure(&mut self, now: Instant) {
         if *self == Self::HasAsked {
             *self = Self::AsksAt(now + RETRY_PAUSE);
         }
     }
 
-    pub fn next_wakeup(self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(self) -> Option<Instant> {
         if let Self::AsksAt(at) = self { Some(at) } else { None }
     }
 }

@@ -17,7 +17,7 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The length of an encoded operation or reply. `Once` remembers replies of this length.
-pub const MAX_BYTES: usize = 4 << 20;
+pub(crate) const MAX_BYTES: usize = 4 << 20;
 
 /// A thread keeps a buffer of at most this size for its next value.
 const MAX_BUFFER: usize = 16 << 10;
@@ -28,7 +28,7 @@ thread_local! {
 
 /// An operation in the log. New variants go to the end.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Op {
+pub(crate) enum Op {
     /// Reads the index of the latest operation.
     ReadIndex,
     Tick(Stamp),
@@ -54,7 +54,7 @@ pub enum Op {
 /// Snapshots contain recent ones. New variants go to the end.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[expect(clippy::enum_variant_names, reason = "the errors have these names")]
-pub enum Reply {
+pub(crate) enum Reply {
     Index(u64),
     Applied(Bytes),
     NotLeader,
@@ -66,7 +66,7 @@ pub enum Reply {
 
 impl Op {
     /// Encodes an operation, and checks that the servers decode the same one.
-    pub fn of<M: Machine>(op: &M::Op, term: Option<u64>) -> Result<Self, Error> {
+    pub(crate) fn of<M: Machine>(op: &M::Op, term: Option<u64>) -> Result<Self, Error> {
         let (level, known) = (M::level(op), M::LEVEL);
         if level > known {
             return Err(Error::BadOperation(format!(
@@ -79,12 +79,12 @@ impl Op {
 
     /// Returns an entry that only raises the level of the state. Version 0.4.0 can't decode its
     /// empty operation, but skips an entry that names another term, and no leader has the term 0.
-    pub fn raise(level: u16) -> Self {
+    pub(crate) fn raise(level: u16) -> Self {
         Self::Apply { stamp: Stamp::default(), level, term: Some(0), op: Bytes::default() }
     }
 
     /// Returns the encoded operation of the machine, if the entry has one.
-    pub fn of_machine(&self) -> Option<&[u8]> {
+    pub(crate) fn of_machine(&self) -> Option<&[u8]> {
         match self {
             Self::Apply { op, .. } if !op.is_empty() => Some(op),
             _ => None,
@@ -95,10 +95,10 @@ impl Op {
 impl Reply {
     /// Refuses a request id that another operation has used. A server of version 0.4.0 may have
     /// asked, so this can't be a variant.
-    pub const REUSED_ID: Self = Self::BadOperation(String::new());
+    pub(crate) const REUSED_ID: Self = Self::BadOperation(String::new());
 
     /// Encodes the reply of a machine, and checks that its caller decodes the same one.
-    pub fn of<T: Serialize + DeserializeOwned>(reply: &T) -> Self {
+    pub(crate) fn of<T: Serialize + DeserializeOwned>(reply: &T) -> Self {
         match catch_unwind(AssertUnwindSafe(|| encode(reply, STATE_DEPTH))) {
             Ok(Ok(bytes)) => Self::Applied(bytes),
             Ok(Err(why)) => Self::BadReply(why),
@@ -106,13 +106,13 @@ impl Reply {
         }
     }
 
-    pub fn decode<M: Machine>(self) -> Result<M::Reply, Error> {
+    pub(crate) fn decode<M: Machine>(self) -> Result<M::Reply, Error> {
         cbor::decode_known(&self.into_bytes()?, STATE_DEPTH)
             .map_err(|why| Error::BadReply(why.to_string()))
     }
 
     /// Returns the machine's encoded reply.
-    pub fn into_bytes(self) -> Result<Bytes, Error> {
+    pub(crate) fn into_bytes(self) -> Result<Bytes, Error> {
         match self {
             Self::Applied(bytes) => Ok(bytes),
             Self::NotLeader => Err(Error::NotLeader),
@@ -126,7 +126,10 @@ impl Reply {
 }
 
 /// Encodes a value of at most `depth` levels, unless it is too long, or serde would change it.
-pub fn encode<T: Serialize + DeserializeOwned>(value: &T, depth: usize) -> Result<Bytes, String> {
+pub(crate) fn encode<T: Serialize + DeserializeOwned>(
+    value: &T,
+    depth: usize,
+) -> Result<Bytes, String> {
     let mut bytes = BUFFER.try_with(Cell::take).unwrap_or_default();
     bytes.clear();
     check::encode(value, &mut bytes, depth).map_err(|why| why.to_string())?;
@@ -141,6 +144,6 @@ pub fn encode<T: Serialize + DeserializeOwned>(value: &T, depth: usize) -> Resul
     Ok(encoded)
 }
 
-pub fn decode_op<M: Machine>(bytes: &[u8]) -> Result<M::Op, String> {
+pub(crate) fn decode_op<M: Machine>(bytes: &[u8]) -> Result<M::Op, String> {
     lost_fields::decode(bytes, OP_DEPTH).map_err(|why| why.to_string())
 }

@@ -29,12 +29,12 @@ pub struct Pending<T, E = Error> {
     pub(crate) remote: Option<Box<dyn Remote<T, E>>>,
 }
 
-pub type Promise<T, E = Error> = oneshot::Sender<Result<T, E>>;
+pub(crate) type Promise<T, E = Error> = oneshot::Sender<Result<T, E>>;
 
-pub type Receiver<T, E> = oneshot::AsyncReceiver<Result<T, E>>;
+pub(crate) type Receiver<T, E> = oneshot::AsyncReceiver<Result<T, E>>;
 
 /// The call of a client, which can be cancelled and resumed.
-pub trait Remote<T, E>: Send + UnwindSafe + RefUnwindSafe {
+pub(crate) trait Remote<T, E>: Send + UnwindSafe + RefUnwindSafe {
     /// Sees a result before the program does. Returns whether it is final.
     fn ends_with(&mut self, result: &Result<T, E>) -> bool;
 
@@ -46,12 +46,12 @@ pub trait Remote<T, E>: Send + UnwindSafe + RefUnwindSafe {
     fn cancel(&self);
 }
 
-pub fn channel<T, E>() -> (Promise<T, E>, Receiver<T, E>) {
+pub(crate) fn channel<T, E>() -> (Promise<T, E>, Receiver<T, E>) {
     let (sender, receiver) = oneshot::channel();
     (sender, receiver.into_future())
 }
 
-pub fn ready<T, E>(result: Result<T, E>) -> Receiver<T, E> {
+pub(crate) fn ready<T, E>(result: Result<T, E>) -> Receiver<T, E> {
     let (promise, receiver) = channel();
     let _ = promise.send(result);
     receiver
@@ -88,8 +88,6 @@ impl<T, E: From<Error>> Pending<T, E> {
 
     /// Does what [`wait`](Self::wait) does, but keeps the call, so that it can be
     /// [resumed](Self::resume). The asynchronous form is `(&mut call).await`.
-    ///
-    /// Added in version 0.7.0.
     pub fn wait_mut(&mut self) -> Result<T, E> {
         loop {
             if let Some(result) = self.wait_timeout(Duration::MAX) {
@@ -163,7 +161,7 @@ impl Wake for Unpark {
 
 /// A closure of the program that looks at a value until it has a result. If it is dropped, its
 /// server has ended.
-pub trait Watcher<V>: Send {
+pub(crate) trait Watcher<V>: Send {
     /// Returns whether there is a result.
     fn look(&mut self, value: &V) -> bool;
 
@@ -174,7 +172,7 @@ pub trait Watcher<V>: Send {
     fn finish(self: Box<Self>);
 }
 
-pub fn watcher<V, T: Send + 'static>(
+pub(crate) fn watcher<V, T: Send + 'static>(
     look: impl FnMut(&V) -> Option<Result<T, Error>> + Send + 'static,
 ) -> (Box<dyn Watcher<V>>, Pending<T>) {
     let (promise, pending) = Pending::new();

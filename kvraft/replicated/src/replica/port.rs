@@ -25,7 +25,7 @@ enum Role {
 }
 
 /// A connection to this port.
-pub struct Port<M: Machine> {
+pub(crate) struct Port<M: Machine> {
     parser: Parser,
     writer: Writer,
     /// That of the operators.
@@ -37,7 +37,7 @@ pub struct Port<M: Machine> {
 }
 
 impl<M: Machine> Port<M> {
-    pub fn new(password: Option<String>, calls: RemoteCalls<M>) -> Self {
+    pub(crate) fn new(password: Option<String>, calls: RemoteCalls<M>) -> Self {
         Self {
             parser: Parser::default(),
             writer: Writer::default(),

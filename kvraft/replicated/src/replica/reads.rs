@@ -19,7 +19,7 @@ use std::time::Duration;
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum ReadKind {
+pub(crate) enum ReadKind {
     /// Sees whatever state this server has.
     Local,
     /// Sees all operations that were answered before it began.
@@ -33,7 +33,7 @@ pub enum ReadKind {
     AsLeader,
 }
 
-pub struct Read<V> {
+pub(crate) struct Read<V> {
     pub kind: ReadKind,
     pub watcher: Box<dyn Watcher<V>>,
     pub _permit: Permit,
@@ -47,14 +47,14 @@ impl<V> Read<V> {
 }
 
 /// Reads that have arrived together.
-pub struct ReadBatch<V> {
+pub(crate) struct ReadBatch<V> {
     reads: Vec<Read<V>>,
     deadline: Instant,
 }
 
 impl<V> ReadBatch<V> {
     /// Returns whether its question must put the time into the log.
-    pub fn is_timed(&self) -> bool {
+    pub(crate) fn is_timed(&self) -> bool {
         self.reads[0].kind == ReadKind::Timed
     }
 }
@@ -74,7 +74,7 @@ struct Confirmed<V> {
 /// ```
 ///
 /// Only conditions become `failed` or `unmet`. Any other read that fails is `finished`.
-pub struct Reads<V> {
+pub(crate) struct Reads<V> {
     /// Whether only local reads may see the state, because its level is about to rise.
     pub are_held: bool,
     new: Vec<Read<V>>,
@@ -94,7 +94,7 @@ pub struct Reads<V> {
 }
 
 impl<V> Reads<V> {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             are_held: false,
             new: Vec::new(),
@@ -109,7 +109,7 @@ impl<V> Reads<V> {
         }
     }
 
-    pub fn add(&mut self, read: Read<V>) {
+    pub(crate) fn add(&mut self, read: Read<V>) {
         if read.kind == ReadKind::AsLeader {
             self.as_leader.push(read);
             self.seen_as_leader = None;
@@ -119,7 +119,7 @@ impl<V> Reads<V> {
     }
 
     /// Returns reads that need the same question to the leader now. Call it until there are none.
-    pub fn next_batch(&mut self, now: Instant, timeout: Duration) -> Option<ReadBatch<V>> {
+    pub(crate) fn next_batch(&mut self, now: Instant, timeout: Duration) -> Option<ReadBatch<V>> {
         if now >= self.sweep_at {
             self.sweep_at = now + SWEEP_INTERVAL;
             self.unmet.retain(|it| it.watcher.is_wanted());
@@ -145,12 +145,12 @@ impl<V> Reads<V> {
     }
 
     /// Takes the leader's answer to the question of a batch.
-    pub fn on_index(&mut self, batch: ReadBatch<V>, index: u64) {
+    pub(crate) fn on_index(&mut self, batch: ReadBatch<V>, index: u64) {
         self.confirmed.push(Confirmed { index, batch });
     }
 
     /// Takes a batch that has got no index, or not the state with that index, in time.
-    pub fn on_failure(&mut self, batch: ReadBatch<V>) {
+    pub(crate) fn on_failure(&mut self, batch: ReadBatch<V>) {
         for read in batch.reads {
             if read.kind == ReadKind::Condition {
                 self.failed.push(read);
@@ -162,7 +162,7 @@ impl<V> Reads<V> {
 
     /// Shows the state after the entry `applied` to the reads that may see it. `changes` grows
     /// whenever the state may have changed.
-    pub fn show(&mut self, state: &V, applied: u64, changes: u64) {
+    pub(crate) fn show(&mut self, state: &V, applied: u64, changes: u64) {
         if changes != self.changes {
             self.changes = changes;
             self.finished.extend(self.unmet.extract_if(.., |read| read.run(state)));
@@ -181,19 +181,19 @@ impl<V> Reads<V> {
         }
     }
 
-    pub fn waits_to_lead(&self) -> bool {
+    pub(crate) fn waits_to_lead(&self) -> bool {
         !self.as_leader.is_empty()
     }
 
     /// Shows the state of a leader that has its fencing token. A new token counts as a change.
-    pub fn show_as_leader(&mut self, state: &V, changes: u64) {
+    pub(crate) fn show_as_leader(&mut self, state: &V, changes: u64) {
         if self.seen_as_leader.replace(changes) != Some(changes) {
             self.finished.extend(self.as_leader.extract_if(.., |read| read.run(state)));
         }
     }
 
     /// Ends the reads for which this server hasn't caught up in time.
-    pub fn expire(&mut self, now: Instant) {
+    pub(crate) fn expire(&mut self, now: Instant) {
         let late: Vec<_> = self.confirmed.extract_if(.., |it| it.batch.deadline <= now).collect();
         for Confirmed { batch, .. } in late {
             self.on_failure(batch);
@@ -201,13 +201,13 @@ impl<V> Reads<V> {
     }
 
     /// Sends the results.
-    pub fn send_answers(&mut self) {
+    pub(crate) fn send_answers(&mut self) {
         for read in self.finished.drain(..) {
             read.watcher.finish();
         }
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         let retry = if self.failed.is_empty() { None } else { Some(self.sweep_at) };
         self.confirmed.iter().map(|it| it.batch.deadline).chain(retry).min()
     }

@@ -25,7 +25,7 @@ use std::task::{Context, Poll, Wake, Waker};
 const MAX_OUTPUT: usize = 32 << 20;
 
 /// Takes the requests for a server. A simulated server has no [`Inbox`].
-pub trait Intake<M: Machine>: Send + Sync {
+pub(crate) trait Intake<M: Machine>: Send + Sync {
     /// Returns a place for a request of this size, unless too many wait.
     fn permit(&self, bytes: usize) -> Option<Permit>;
 
@@ -46,17 +46,17 @@ impl<M: Machine> Intake<M> for Inbox<Request<M>> {
 
 /// The numbers of the connections that have new results.
 #[derive(Clone, Default)]
-pub struct Woken(Arc<Mutex<Vec<usize>>>);
+pub(crate) struct Woken(Arc<Mutex<Vec<usize>>>);
 
 impl Woken {
-    pub fn take(&self, connections: &mut Vec<usize>) {
+    pub(crate) fn take(&self, connections: &mut Vec<usize>) {
         let mut woken = lock(&self.0);
         woken.sort_unstable();
         woken.dedup();
         connections.append(&mut woken);
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         if lock(&self.0).is_empty() { None } else { Some(Instant::ZERO) }
     }
 }
@@ -72,7 +72,7 @@ impl Wake for WakeConnection {
     }
 }
 
-pub struct RemoteCalls<M: Machine> {
+pub(crate) struct RemoteCalls<M: Machine> {
     pub access: Access<M>,
     intake: Arc<dyn Intake<M>>,
     woken: Woken,
@@ -86,7 +86,7 @@ pub struct RemoteCalls<M: Machine> {
 }
 
 impl<M: Machine> RemoteCalls<M> {
-    pub fn new(access: Access<M>, intake: Arc<dyn Intake<M>>, woken: Woken) -> Self {
+    pub(crate) fn new(access: Access<M>, intake: Arc<dyn Intake<M>>, woken: Woken) -> Self {
         Self {
             access,
             intake,
@@ -98,17 +98,17 @@ impl<M: Machine> RemoteCalls<M> {
         }
     }
 
-    pub fn set_number(&mut self, number: usize) {
+    pub(crate) fn set_number(&mut self, number: usize) {
         self.waker = Arc::new(WakeConnection { woken: self.woken.clone(), number }).into();
     }
 
     /// A client's limit is lower by one, so that the server still reads when it leaves.
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.under_way.len() <= MAX_MACHINE_CALLS
     }
 
     /// Begins a `CALL` or a `QUERY`, or writes why that isn't possible.
-    pub fn begin(&mut self, command: Arguments<'_>, writer: &mut Writer) {
+    pub(crate) fn begin(&mut self, command: Arguments<'_>, writer: &mut Writer) {
         let Some(tag) = command.get(1).and_then(parse_integer) else {
             return writer.error(SYNTAX_ERROR);
         };
@@ -164,7 +164,7 @@ impl<M: Machine> RemoteCalls<M> {
     }
 
     /// Writes the results that are there. The others will wake the connection.
-    pub fn write_results(&mut self, writer: &mut Writer) {
+    pub(crate) fn write_results(&mut self, writer: &mut Writer) {
         let mut cx = Context::from_waker(&self.waker);
         self.under_way.retain_mut(|(tag, pending)| {
             let Poll::Ready(result) = Pin::new(pending).poll(&mut cx) else { return true };

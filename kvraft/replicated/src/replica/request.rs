@@ -11,10 +11,10 @@ use kvraft::rsm::{ClientId, Seq};
 use kvraft_engine::{Once, SessionId};
 use kvraft_host::inbox::Permit;
 
-pub type State<M> = Once<MachineService<M>>;
+pub(crate) type State<M> = Once<MachineService<M>>;
 
 /// What a program asks of its server.
-pub enum Request<M: Machine> {
+pub(crate) enum Request<M: Machine> {
     Operation {
         op: Op,
         once: Option<(SessionId, Seq)>,
@@ -27,24 +27,28 @@ pub enum Request<M: Machine> {
 }
 
 impl<M: Machine> Request<M> {
-    pub fn call(op: Op, id: Option<RequestId>, permit: Permit) -> (Self, Pending<M::Reply>) {
+    pub(crate) fn call(op: Op, id: Option<RequestId>, permit: Permit) -> (Self, Pending<M::Reply>) {
         let (promise, pending) = Pending::new();
         // Each id is a session of its own, with a single operation.
         let once = id.map(|RequestId(session)| (session, Seq::new(1)));
         (Self::Operation { op, once, caller: Caller::Program(promise), permit }, pending)
     }
 
-    pub fn remote_call(op: Op, once: (SessionId, Seq), permit: Permit) -> (Self, Pending<Reply>) {
+    pub(crate) fn remote_call(
+        op: Op,
+        once: (SessionId, Seq),
+        permit: Permit,
+    ) -> (Self, Pending<Reply>) {
         let (promise, pending) = Pending::new();
         (Self::Operation { op, once: Some(once), caller: Caller::Remote(promise), permit }, pending)
     }
 
-    pub fn move_cursor(op: Op, permit: Permit) -> (Self, Pending<()>) {
+    pub(crate) fn move_cursor(op: Op, permit: Permit) -> (Self, Pending<()>) {
         let (promise, pending) = Pending::new();
         (Self::Operation { op, once: None, caller: Caller::Feed(promise), permit }, pending)
     }
 
-    pub fn read<T: Send + 'static>(
+    pub(crate) fn read<T: Send + 'static>(
         kind: ReadKind,
         look: impl FnMut(&State<M>) -> Option<Result<T, Error>> + Send + 'static,
         permit: Permit,
@@ -54,20 +58,20 @@ impl<M: Machine> Request<M> {
     }
 
     /// An id from an old state would be too old from the start, so this is a linearizable read.
-    pub fn id(random: u64, permit: Permit) -> (Self, Pending<RequestId>) {
+    pub(crate) fn id(random: u64, permit: Permit) -> (Self, Pending<RequestId>) {
         let client = ClientId::new(random);
         let id = move |it: &State<M>| Some(Ok(RequestId(SessionId { client, since: it.writes() })));
         Self::read(ReadKind::Linearizable, id, permit)
     }
 
-    pub fn upgrade(permit: Permit) -> (Self, Pending<()>) {
+    pub(crate) fn upgrade(permit: Permit) -> (Self, Pending<()>) {
         let (watcher, pending) =
             watcher(|it: &State<M>| (it.service().now().level >= M::LEVEL).then_some(Ok(())));
         (Self::Upgrade(Read { kind: ReadKind::Condition, watcher, _permit: permit }), pending)
     }
 
     /// Answers that the server has ended.
-    pub fn refuse(self) {
+    pub(crate) fn refuse(self) {
         match self {
             Self::Operation { caller, .. } => caller.answer(Err(Error::Stopped)),
             // A read answers when it is dropped.
@@ -77,7 +81,7 @@ impl<M: Machine> Request<M> {
 }
 
 /// Who has sent an operation.
-pub enum Caller<M: Machine> {
+pub(crate) enum Caller<M: Machine> {
     Program(Promise<M::Reply>),
     /// A `Client`, which decodes the reply itself.
     Remote(Promise<Reply>),
@@ -87,7 +91,7 @@ pub enum Caller<M: Machine> {
 
 impl<M: Machine> Caller<M> {
     /// A cursor moves only from where its batch has found it, so a late move does no harm.
-    pub fn is_dropped(&self) -> bool {
+    pub(crate) fn is_dropped(&self) -> bool {
         match self {
             Self::Program(promise) => promise.is_closed(),
             Self::Remote(promise) => promise.is_closed(),
@@ -95,7 +99,7 @@ impl<M: Machine> Caller<M> {
         }
     }
 
-    pub fn answer(self, result: Result<Reply, Error>) {
+    pub(crate) fn answer(self, result: Result<Reply, Error>) {
         // The program may have dropped its side.
         match (self, result) {
             (Self::Program(promise), result) => {

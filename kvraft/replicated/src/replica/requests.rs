@@ -43,7 +43,7 @@ impl<M: Machine> Waiting for Waiter<M> {
 
 /// The options of a server that its requests need.
 #[derive(Clone, Copy)]
-pub struct Settings {
+pub(crate) struct Settings {
     pub timeout: Duration,
     pub stops_in_minority: bool,
     /// When the server has started, in microseconds since 1970.
@@ -59,7 +59,7 @@ struct OwnEntry {
     index: Index,
 }
 
-pub struct Requests<M: Machine> {
+pub(crate) struct Requests<M: Machine> {
     calls: Calls<MachineService<M>, Waiter<M>>,
     reads: Reads<State<M>>,
     /// Answers that are sent at the end of the turn, when the status shows their entries.
@@ -82,7 +82,7 @@ pub struct Requests<M: Machine> {
 }
 
 impl<M: Machine> Requests<M> {
-    pub fn new(id: usize, settings: Settings) -> Self {
+    pub(crate) fn new(id: usize, settings: Settings) -> Self {
         Self {
             calls: Calls::new(settings.timeout, settings.stopwatch),
             reads: Reads::new(),
@@ -102,14 +102,14 @@ impl<M: Machine> Requests<M> {
         }
     }
 
-    pub fn with_founders(mut self, founders: &[String]) -> Self {
+    pub(crate) fn with_founders(mut self, founders: &[String]) -> Self {
         self.founders = founders.to_vec();
         self.status.members = list_members(None, founders).into();
         self
     }
 
     /// Takes the new requests, if there are any. Call this before each step.
-    pub fn add(&mut self, requests: impl IntoIterator<Item = Request<M>>, now: Instant) {
+    pub(crate) fn add(&mut self, requests: impl IntoIterator<Item = Request<M>>, now: Instant) {
         for request in requests {
             match request {
                 Request::Operation { op, once, caller, permit } => {
@@ -134,7 +134,7 @@ impl<M: Machine> Requests<M> {
         }
     }
 
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         clients: &mut dyn Callable<MachineService<M>>,
         server: &mut Server<MachineService<M>>,
@@ -224,13 +224,13 @@ impl<M: Machine> Requests<M> {
     }
 
     /// Returns the difference because of which this server must stop.
-    pub fn reason_to_stop(&self) -> Option<&Difference> {
+    pub(crate) fn reason_to_stop(&self) -> Option<&Difference> {
         self.status.difference.as_ref().filter(|it| it.is_in_minority && self.stops_in_minority)
     }
 
     /// Ends the requests that have waited for too long while a new cluster lacks servers. Returns
     /// when the next is due.
-    pub fn before_boot(&mut self, now: Instant) -> Option<Instant> {
+    pub(crate) fn before_boot(&mut self, now: Instant) -> Option<Instant> {
         let due = self.calls.expire_queued(now, self.calls.timeout);
         self.take_results(now);
         self.reads.expire(now);
@@ -304,7 +304,7 @@ impl<M: Machine> Requests<M> {
     }
 
     /// Sends the answers.
-    pub fn send_answers(&mut self) {
+    pub(crate) fn send_answers(&mut self) {
         self.calls.end_turn();
         for (caller, result) in self.unsent.drain(..) {
             caller.answer(result);
@@ -312,7 +312,7 @@ impl<M: Machine> Requests<M> {
         self.reads.send_answers();
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         let all = [
             self.calls.next_wakeup(),
             self.reads.next_wakeup(),
@@ -328,7 +328,7 @@ impl<M: Machine> Requests<M> {
         all.into_iter().chain(own).flatten().min()
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.calls.is_idle()
     }
 }

@@ -2,7 +2,7 @@
 
 mod snapshot;
 
-pub use snapshot::FrozenService;
+pub(crate) use snapshot::FrozenService;
 
 use super::cursors::Cursors;
 use super::digests::OwnDigests;
@@ -42,7 +42,7 @@ struct Position {
     cursors: Option<Cursors>,
 }
 
-pub struct MachineService<M> {
+pub(crate) struct MachineService<M> {
     pub machine: M,
     position: Position,
     /// What the machine has said after its last change.
@@ -62,7 +62,7 @@ impl<M: Machine> MachineService<M> {
     ///
     /// # Errors
     /// If the machine can't be saved and loaded, or would change.
-    pub fn new(machine: M) -> Result<Self, String> {
+    pub(crate) fn new(machine: M) -> Result<Self, String> {
         let loaded = reload(&machine)
             .map_err(|why| format!("the initial state can't be saved and loaded: {why}"))?;
         drop(machine);
@@ -86,33 +86,33 @@ impl<M: Machine> MachineService<M> {
     }
 
     /// Returns where and when the latest operation was done.
-    pub fn now(&self) -> At {
+    pub(crate) fn now(&self) -> At {
         At::new(self.position.index, self.position.clock.now()).with_level(self.position.level)
     }
 
     /// Returns the state of the feeds, or `None` until the cluster uses format 2.
-    pub fn cursors(&self) -> Option<&Cursors> {
+    pub(crate) fn cursors(&self) -> Option<&Cursors> {
         self.position.cursors.as_ref()
     }
 
     /// Returns whether the machine has had a table since this server started.
-    pub fn has_tables(&self) -> bool {
+    pub(crate) fn has_tables(&self) -> bool {
         self.digests.has_tables || self.snapshots.has_tables
     }
 
     /// Begins to hash the present state, unless that is done or under way.
-    pub fn hash_state(&mut self) {
+    pub(crate) fn hash_state(&mut self) {
         if !self.snapshots.is_loading() {
             self.digests.on_idle(&self.machine, self.position.index, self.changes);
         }
     }
 
-    pub fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         self.digests.is_hashing() || !self.garbage.is_empty()
     }
 
     /// Hashes and frees rows, for about a millisecond.
-    pub fn work(&mut self) {
+    pub(crate) fn work(&mut self) {
         self.digests.work::<M>(&mut self.garbage);
         self.garbage.release(ROWS_FREED);
     }

@@ -31,7 +31,7 @@ const LOG: &str = "replicated::snapshots";
 
 /// Logs the saves that have stopped the server for long.
 #[derive(Default)]
-pub struct LongSaves {
+pub(crate) struct LongSaves {
     /// When the last save began that has been looked at.
     began: Option<Instant>,
     logged_at: Option<Instant>,
@@ -39,7 +39,7 @@ pub struct LongSaves {
 
 impl LongSaves {
     /// Looks at a save in the step after its first one.
-    pub fn advance<M: Machine>(&mut self, server: &Server<MachineService<M>>, now: Instant) {
+    pub(crate) fn advance<M: Machine>(&mut self, server: &Server<MachineService<M>>, now: Instant) {
         let Some(began) = server.server().save_began() else { return };
         if began == now || self.began.replace(began) == Some(began) {
             return;
@@ -67,7 +67,7 @@ impl LongSaves {
 }
 
 #[derive(Default)]
-pub struct SnapshotTimer {
+pub(crate) struct SnapshotTimer {
     /// The machine's count of changes at the last step.
     changes: u64,
     /// The time of the first change that no snapshot has.
@@ -77,7 +77,12 @@ pub struct SnapshotTimer {
 
 impl SnapshotTimer {
     /// Saves a snapshot if that is due. `changes` grows whenever the machine may have changed.
-    pub fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>, changes: u64) {
+    pub(crate) fn advance<S: Hosted>(
+        &mut self,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        changes: u64,
+    ) {
         let replica = server.server();
         if changes != self.changes {
             self.changes = changes;
@@ -105,7 +110,7 @@ impl SnapshotTimer {
         self.due = Some(wanted.max(since + pause));
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.due
     }
 }

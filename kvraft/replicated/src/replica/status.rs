@@ -20,7 +20,7 @@ pub struct Status {
     #[serde(serialize_with = "serialize_members")]
     pub members: Arc<[Member]>,
     /// The numbers of the voters that haven't answered this server for 3.5 seconds. Only the leader
-    /// hears all servers, so it is empty at the others. Added in version 0.6.0.
+    /// hears all servers, so it is empty at the others.
     pub missing_voters: Vec<usize>,
     /// The latest term that this server knows. Each term has at most one leader.
     pub term: u64,
@@ -57,7 +57,7 @@ fn serialize_members<S: Serializer>(members: &[Member], serializer: S) -> Result
 /// The latest status, and the closures that wait for another one.
 ///
 /// Closures are run, finished and dropped without the lock, because they may use their server.
-pub struct SharedStatus(Mutex<Watched>);
+pub(crate) struct SharedStatus(Mutex<Watched>);
 
 struct Watched {
     status: Status,
@@ -67,17 +67,17 @@ struct Watched {
 }
 
 impl SharedStatus {
-    pub fn new(status: Status) -> Self {
+    pub(crate) fn new(status: Status) -> Self {
         Self(Mutex::new(Watched { status, watchers: Vec::new(), is_unseen: false }))
     }
 
-    pub fn get(&self) -> Status {
+    pub(crate) fn get(&self) -> Status {
         lock(&self.0).status.clone()
     }
 
     /// Shows the status to a watcher now, and after each change until it has a result. If the
     /// status changes meanwhile, `wake` must make the server [publish](Self::publish).
-    pub fn watch(&self, mut watcher: Box<dyn Watcher<Status>>, wake: impl FnOnce()) {
+    pub(crate) fn watch(&self, mut watcher: Box<dyn Watcher<Status>>, wake: impl FnOnce()) {
         let seen = self.get();
         if watcher.look(&seen) {
             return watcher.finish();
@@ -108,7 +108,7 @@ impl SharedStatus {
     }
 
     /// Only the server's thread may call this.
-    pub fn publish(&self, status: &Status) {
+    pub(crate) fn publish(&self, status: &Status) {
         let mut watched = lock(&self.0);
         if watched.status == *status && !watched.is_unseen {
             return;
@@ -124,7 +124,7 @@ impl SharedStatus {
     }
 
     /// Publishes the last status, and ends all waits.
-    pub fn end(&self, result: Result<(), ServerError>) {
+    pub(crate) fn end(&self, result: Result<(), ServerError>) {
         self.publish(&Status {
             leader: None,
             leading_term: None,

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The rows of a table at a cursor. The format is frozen.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct Tally {
+pub(crate) struct Tally {
     /// A digest of the cursor. Version 0.8.0 moves a cursor without a new tally.
     cursor: u64,
     /// The origin of the table's count of inserts.
@@ -23,7 +23,7 @@ pub struct Tally {
 
 impl Tally {
     /// Counts the rows of a table. `key` is that of the cursor.
-    pub fn new<K: Ord, V>(table: &Table<K, V>, key: Option<&K>, cursor: &Cursor) -> Self {
+    pub(crate) fn new<K: Ord, V>(table: &Table<K, V>, key: Option<&K>, cursor: &Cursor) -> Self {
         let waiting = table.count_after(key);
         Self {
             cursor: digest(cursor),
@@ -34,7 +34,7 @@ impl Tally {
     }
 
     /// Returns how many rows were certainly skipped since an earlier tally at the same cursor.
-    pub fn skipped_since(&self, earlier: &Self) -> u64 {
+    pub(crate) fn skipped_since(&self, earlier: &Self) -> u64 {
         let behind = self.behind.saturating_sub(earlier.behind);
         if self.origin != earlier.origin {
             return behind;
@@ -49,14 +49,14 @@ fn digest(cursor: &Cursor) -> u64 {
 
 /// What the servers have stored of a feed's tallies.
 #[derive(Clone, Copy, Default)]
-pub struct StoredTally {
+pub(crate) struct StoredTally {
     /// That of the present cursor.
     pub present: Option<Tally>,
     moves: u64,
 }
 
 impl StoredTally {
-    pub fn of(cursors: &Cursors, feed: &str) -> Self {
+    pub(crate) fn of(cursors: &Cursors, feed: &str) -> Self {
         let Some(stored) = cursors.of(&name_of_tallies(feed)) else { return Self::default() };
         let tallies: Vec<Tally> = labgob::decode(&stored.key).unwrap_or_default();
         let cursor = cursors.of(feed).map(digest);
@@ -66,7 +66,7 @@ impl StoredTally {
 
     /// Returns the entry that goes before a move of the cursor. It keeps the present tally, because
     /// that move may fail.
-    pub fn entry_before(self, change: &CursorMove, next: Tally) -> CursorMove {
+    pub(crate) fn entry_before(self, change: &CursorMove, next: Tally) -> CursorMove {
         let tallies: Vec<_> = self.present.into_iter().chain([next]).collect();
         let to = Cursor { key: labgob::encode(&tallies).into(), moves: self.moves + 1 };
         CursorMove { feed: name_of_tallies(&change.feed), term: change.term, to }

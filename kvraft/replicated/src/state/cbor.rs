@@ -20,19 +20,19 @@ mod inspect;
 #[cfg(test)]
 mod tests;
 
-pub use decoder::{Buffered, decode, decode_known, decode_next, decode_root};
-pub use encoder::{Types, encode_into, encode_root};
+pub(crate) use decoder::{Buffered, decode, decode_known, decode_next, decode_root};
+pub(crate) use encoder::{Types, encode_into, encode_root};
 #[cfg(any(feature = "testing", doc))]
-pub use inspect::describe_without_empty_fields;
-pub use inspect::{describe, path_to, unordered_digest, visit_leaves};
+pub(crate) use inspect::describe_without_empty_fields;
+pub(crate) use inspect::{describe, path_to, unordered_digest, visit_leaves};
 
 use std::fmt;
 
 /// How deeply an operation may be nested. `serde_json` reads 128 levels.
-pub const OP_DEPTH: usize = 160;
+pub(crate) const OP_DEPTH: usize = 160;
 
 /// The same for a state or a reply, which may contain the values of operations.
-pub const STATE_DEPTH: usize = 320;
+pub(crate) const STATE_DEPTH: usize = 320;
 
 // The major types, which are the highest three bits of an item's first byte.
 const UNSIGNED: u8 = 0x00;
@@ -57,17 +57,17 @@ const END: u8 = 0xff;
 #[derive(Debug)]
 pub struct Error(pub Box<str>);
 
-pub type Result<T = ()> = std::result::Result<T, Error>;
+pub(crate) type Result<T = ()> = std::result::Result<T, Error>;
 
-pub fn has_empty_map_at(bytes: &[u8], offset: usize) -> bool {
+pub(crate) fn has_empty_map_at(bytes: &[u8], offset: usize) -> bool {
     bytes.get(offset..).is_some_and(|rest| rest.starts_with(&[MAP, END]))
 }
 
-pub fn unknown_field(name: &str) -> Error {
+pub(crate) fn unknown_field(name: &str) -> Error {
     Error(format!("unknown field `{name}`, whose value would be lost").into())
 }
 
-pub fn too_deep() -> Error {
+pub(crate) fn too_deep() -> Error {
     Error("values are nested too deeply".into())
 }
 

@@ -19,13 +19,13 @@ use std::mem::discriminant;
 
 /// Returns whether two encodings differ at most in the order of elements.
 #[inline]
-pub fn is_same(one: &[u8], other: &[u8]) -> bool {
+pub(crate) fn is_same(one: &[u8], other: &[u8]) -> bool {
     one == other || cbor::unordered_digest(one) == cbor::unordered_digest(other)
 }
 
 /// Appends a value to `bytes`, unless it would come back as another one, or not at all.
 #[inline]
-pub fn encode<T: Serialize + DeserializeOwned>(
+pub(crate) fn encode<T: Serialize + DeserializeOwned>(
     value: &T,
     bytes: &mut Vec<u8>,
     depth: usize,
@@ -63,12 +63,12 @@ fn is_same_variant<T>(one: &T, other: &T) -> bool {
 }
 
 /// Returns what a snapshot keeps of a state, unless that is another state.
-pub fn reload<M: Serialize + DeserializeOwned>(state: &M) -> Result<M> {
+pub(crate) fn reload<M: Serialize + DeserializeOwned>(state: &M) -> Result<M> {
     round_trip(state, &mut Vec::new(), STATE_DEPTH, &String::new)
 }
 
 /// Thaws a state, unless its root comes back as another value.
-pub fn thaw<M: Serialize + DeserializeOwned>(frozen: &mut Frozen) -> Result<M> {
+pub(crate) fn thaw<M: Serialize + DeserializeOwned>(frozen: &mut Frozen) -> Result<M> {
     let decoded: M = frozen.thaw()?;
     let mut again = Frozen::new(&decoded)?;
     if frozen.places.is_empty() {
@@ -102,24 +102,24 @@ fn changed(before: &[u8], after: &[u8], path: &str) -> Error {
 
 /// Checks the rows of a state while it is saved.
 #[derive(Default)]
-pub struct RowCheck {
+pub(crate) struct RowCheck {
     root: Vec<u8>,
     /// The place in the root of the table whose rows are checked.
     offset: usize,
 }
 
 impl RowCheck {
-    pub fn new(frozen: &Frozen) -> Self {
+    pub(crate) fn new(frozen: &Frozen) -> Self {
         let root = if frozen.places.is_empty() { Vec::new() } else { frozen.root.clone() };
         Self { root, offset: 0 }
     }
 
-    pub fn begin_table(&mut self, offset: usize) {
+    pub(crate) fn begin_table(&mut self, offset: usize) {
         self.offset = offset;
     }
 
     /// Appends a row to `bytes`, unless it would come back as another one, or not at all.
-    pub fn encode<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned>(
+    pub(crate) fn encode<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned>(
         &self,
         key: &K,
         value: &V,

@@ -16,21 +16,21 @@ const MISSING: &str = "nothing";
 
 /// Whether the order within `[…]` counts. The order within `{…}` never does.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Order {
+pub(crate) enum Order {
     Counts,
     Ignored,
 }
 
 /// The smallest part in which two values differ.
 #[derive(Debug, PartialEq, Eq)]
-pub struct FirstDifference {
+pub(crate) struct FirstDifference {
     path: String,
     pub one: String,
     pub other: String,
 }
 
 impl FirstDifference {
-    pub fn between(one: &str, other: &str, order: Order) -> Option<Self> {
+    pub(crate) fn between(one: &str, other: &str, order: Order) -> Option<Self> {
         if digest(one, order, 0) == digest(other, order, 0) {
             return None;
         }
@@ -45,12 +45,12 @@ impl FirstDifference {
 
     /// Puts the path of the compared values before the difference's own path.
     #[must_use]
-    pub fn below(self, path: &str) -> Self {
+    pub(crate) fn below(self, path: &str) -> Self {
         Self { path: format!("{path}{}", self.path), ..self }
     }
 
     /// Returns the path in backticks, or words for the whole value.
-    pub fn place(&self) -> String {
+    pub(crate) fn place(&self) -> String {
         match self.path.trim_start_matches('.') {
             "" => "the whole value".into(),
             path => format!("`{path}`"),
@@ -66,7 +66,7 @@ impl fmt::Display for FirstDifference {
 }
 
 /// Cuts a text after this many characters.
-pub fn shorten(text: &str, limit: usize) -> String {
+pub(crate) fn shorten(text: &str, limit: usize) -> String {
     match text.char_indices().nth(limit) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.into(),
@@ -115,11 +115,11 @@ fn descend<'a>((one, other): (&'a str, &'a str), order: Order) -> Option<Step<'a
 }
 
 /// Returns how a path goes on to the value of a field or a key.
-pub fn step_to(key: &str) -> String {
+pub(crate) fn step_to(key: &str) -> String {
     if is_identifier(key) { format!(".{key}") } else { format!("[{}]", shorten(key, 100)) }
 }
 
-pub fn is_identifier(text: &str) -> bool {
+pub(crate) fn is_identifier(text: &str) -> bool {
     let is_word = text.chars().all(|it| it.is_alphanumeric() || it == '_');
     is_word && text.starts_with(|it: char| !it.is_numeric())
 }

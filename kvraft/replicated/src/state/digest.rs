@@ -35,18 +35,18 @@ const UNIT: u64 = 10;
 const COST_PER_VALUE: usize = 16;
 
 /// How much of the rows of tables may be hashed now, in about bytes.
-pub struct Budget(pub usize);
+pub(crate) struct Budget(pub usize);
 
 impl Budget {
-    pub const UNLIMITED: Self = Self(usize::MAX);
+    pub(crate) const UNLIMITED: Self = Self(usize::MAX);
 
-    pub fn is_spent(&self) -> bool {
+    pub(crate) fn is_spent(&self) -> bool {
         self.0 == 0
     }
 }
 
 /// The result of [`of_state`].
-pub struct StateDigest {
+pub(crate) struct StateDigest {
     /// `None` if the budget was too small.
     pub digest: Option<u64>,
     /// The work for all that isn't in tables, in about bytes.
@@ -54,13 +54,13 @@ pub struct StateDigest {
     pub has_tables: bool,
 }
 
-pub fn of(value: &impl Serialize) -> Result<u64> {
+pub(crate) fn of(value: &impl Serialize) -> Result<u64> {
     value.serialize(&mut Digester::new(Budget::UNLIMITED))
 }
 
 /// Returns a digest in which only `None` is empty, and the order of a sequence counts unless it is
 /// a hash set.
-pub fn exact_of(value: &impl Serialize) -> Result<u64> {
+pub(crate) fn exact_of(value: &impl Serialize) -> Result<u64> {
     value.serialize(&mut Digester { is_exact: true, ..Digester::new(Budget::UNLIMITED) })
 }
 
@@ -73,7 +73,7 @@ fn is_hashed<T>() -> bool {
     source.contains("hash") || source.contains("Hash")
 }
 
-pub fn of_state(state: &impl Serialize, budget: Budget) -> Result<StateDigest> {
+pub(crate) fn of_state(state: &impl Serialize, budget: Budget) -> Result<StateDigest> {
     let mut digester = Digester::new(budget);
     let digest = state.serialize(&mut digester)?;
     let Digester { cost, has_tables, is_incomplete, .. } = digester;
@@ -81,7 +81,11 @@ pub fn of_state(state: &impl Serialize, budget: Budget) -> Result<StateDigest> {
 }
 
 /// Returns what a row adds to the sum of its table, and deducts the work.
-pub fn of_row(key: &impl Serialize, value: &impl Serialize, budget: &mut Budget) -> Result<u64> {
+pub(crate) fn of_row(
+    key: &impl Serialize,
+    value: &impl Serialize,
+    budget: &mut Budget,
+) -> Result<u64> {
     let mut digester = Digester::new(Budget::UNLIMITED);
     let row = mix(key.serialize(&mut digester)?, value.serialize(&mut digester)?);
     budget.0 = budget.0.saturating_sub(digester.cost);
@@ -89,7 +93,7 @@ pub fn of_row(key: &impl Serialize, value: &impl Serialize, budget: &mut Budget)
 }
 
 /// Returns the digest of a reply, and adds the structs in it to `shapes`.
-pub fn of_reply(reply: &impl Serialize, shapes: &mut Shapes) -> Result<u64> {
+pub(crate) fn of_reply(reply: &impl Serialize, shapes: &mut Shapes) -> Result<u64> {
     let mut digester = Digester::new(Budget::UNLIMITED);
     digester.shapes = Some(std::mem::take(shapes));
     let digest = reply.serialize(&mut digester);
@@ -100,7 +104,7 @@ pub fn of_reply(reply: &impl Serialize, shapes: &mut Shapes) -> Result<u64> {
 /// The structs that a server has seen in replies: a digest of the name of each, and of the names of
 /// its fields. A new version of a program may add any field to a reply.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Shapes(BTreeSet<(u64, u64)>);
+pub(crate) struct Shapes(BTreeSet<(u64, u64)>);
 
 impl Shapes {
     /// A struct with `flatten` can have any number of shapes.
@@ -108,7 +112,7 @@ impl Shapes {
 
     /// Returns whether equal replies have equal digests at both servers. Several types can have one
     /// name, and a server that has run for longer may have seen more of them.
-    pub fn agree(&self, other: &Self) -> bool {
+    pub(crate) fn agree(&self, other: &Self) -> bool {
         let names = |one: &Self, other: &Self| -> BTreeSet<u64> {
             one.0.difference(&other.0).map(|(name, _)| *name).collect()
         };
@@ -118,7 +122,7 @@ impl Shapes {
 }
 
 /// Returns a digest of two numbers, whose order counts.
-pub fn mix(one: u64, other: u64) -> u64 {
+pub(crate) fn mix(one: u64, other: u64) -> u64 {
     xxh3_64_with_seed(&(u128::from(one) << 64 | u128::from(other)).to_le_bytes(), 0)
 }
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Where the root has an empty map in place of a table.
-pub struct Place {
+pub(crate) struct Place {
     /// The first byte of that map.
     pub offset: usize,
     /// The rows, unless their type is unknown.
@@ -20,7 +20,7 @@ pub struct Place {
 
 /// What has happened to a place when the root was last decoded.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Visit {
+pub(crate) enum Visit {
     NotReached,
     /// A `Table` has taken the rows.
     Claimed,
@@ -29,13 +29,13 @@ pub enum Visit {
 }
 
 impl Place {
-    pub fn new(offset: usize, table: Option<Box<dyn AnyTable>>) -> Self {
+    pub(crate) fn new(offset: usize, table: Option<Box<dyn AnyTable>>) -> Self {
         Self { offset, table, encoded: Vec::new(), visit: Visit::NotReached }
     }
 }
 
 #[derive(Default)]
-pub struct Frozen {
+pub(crate) struct Frozen {
     pub root: Vec<u8>,
     /// In the order of their offsets.
     pub places: Vec<Place>,
@@ -45,19 +45,19 @@ pub struct Frozen {
 
 impl Frozen {
     /// Freezes a state. That takes time for all of it that isn't in tables.
-    pub fn new(state: &impl Serialize) -> Result<Self> {
+    pub(crate) fn new(state: &impl Serialize) -> Result<Self> {
         let mut frozen = Self::default();
         frozen.types = cbor::encode_root(state, &mut frozen.root, &mut frozen.places)?;
         Ok(frozen)
     }
 
     /// Returns a state whose tables share their rows with the frozen ones.
-    pub fn thaw<M: DeserializeOwned>(&mut self) -> Result<M> {
+    pub(crate) fn thaw<M: DeserializeOwned>(&mut self) -> Result<M> {
         self.decode(None)
     }
 
     /// Thaws a state that another program may have saved, unless a field would be lost.
-    pub fn load<M: Serialize + DeserializeOwned>(&mut self) -> Result<M> {
+    pub(crate) fn load<M: Serialize + DeserializeOwned>(&mut self) -> Result<M> {
         let mut buffered = Buffered::new();
         let state: M = self.decode(Some(&mut buffered))?;
         let root_of = |state: &M| {
@@ -92,7 +92,7 @@ impl Frozen {
     }
 
     /// Writes the rows of some places into the root, and forgets these places.
-    pub fn inline(&mut self, is_chosen: impl Fn(&Place) -> bool) -> Result {
+    pub(crate) fn inline(&mut self, is_chosen: impl Fn(&Place) -> bool) -> Result {
         if !self.places.iter().any(&is_chosen) {
             return Ok(());
         }
@@ -116,7 +116,7 @@ impl Frozen {
     }
 
     /// Hashes rows that haven't been hashed before. Returns whether that is done for all.
-    pub fn hash_rows(&self, budget: &mut Budget) -> Result<bool> {
+    pub(crate) fn hash_rows(&self, budget: &mut Budget) -> Result<bool> {
         for table in self.places.iter().filter_map(|place| place.table.as_ref()) {
             if table.sum_of_rows(budget)?.is_none() {
                 return Ok(false);
@@ -128,19 +128,19 @@ impl Frozen {
 
 /// Tables that are no longer needed. Freeing a large one at once would stop the server.
 #[derive(Default)]
-pub struct Garbage(Vec<Box<dyn AnyTable>>);
+pub(crate) struct Garbage(Vec<Box<dyn AnyTable>>);
 
 impl Garbage {
-    pub fn add(&mut self, frozen: Frozen) {
+    pub(crate) fn add(&mut self, frozen: Frozen) {
         self.0.extend(frozen.places.into_iter().filter_map(|place| place.table));
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Frees about this many rows.
-    pub fn release(&mut self, mut rows: usize) {
+    pub(crate) fn release(&mut self, mut rows: usize) {
         while self.0.last_mut().is_some_and(|table| rows > 0 && table.release(&mut rows)) {
             self.0.pop();
         }

@@ -12,18 +12,18 @@ use std::any::Any;
 use std::cell::Cell;
 
 /// The name with which a table calls serde.
-pub const TABLE: &str = "ReplicatedTable";
+pub(crate) const TABLE: &str = "ReplicatedTable";
 
 /// How many rows a table has ever got. Two counts can be compared if they have the same origin.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub struct Inserts {
+pub(crate) struct Inserts {
     /// Names the snapshot with whose rows the count began, or is 0 if it began with the table.
     pub origin: u64,
     pub count: u64,
 }
 
 /// A [`Table`](crate::Table) of any keys and values.
-pub trait AnyTable: Any + Send {
+pub(crate) trait AnyTable: Any + Send {
     fn len(&self) -> usize;
 
     /// Returns the rows of a clone.
@@ -47,7 +47,7 @@ pub trait AnyTable: Any + Send {
 }
 
 /// The rows of a table that aren't encoded yet.
-pub trait AnyRows: Send {
+pub(crate) trait AnyRows: Send {
     /// Appends the next key and its value. Returns false after the last row.
     fn encode_next(&mut self, bytes: &mut Vec<u8>, check: &RowCheck) -> Result<bool>;
 }
@@ -70,19 +70,19 @@ thread_local! {
 }
 
 /// Gives this [origin](Inserts::origin) to the tables that `load` decodes.
-pub fn with_origin<T>(origin: u64, load: impl FnOnce() -> T) -> T {
+pub(crate) fn with_origin<T>(origin: u64, load: impl FnOnce() -> T) -> T {
     ORIGIN.set(origin);
     let result = load();
     ORIGIN.set(0);
     result
 }
 
-pub fn origin() -> u64 {
+pub(crate) fn origin() -> u64 {
     ORIGIN.get()
 }
 
 /// Returns a clone of the table of which `contents` are the contents, unless serde has copied them.
-pub fn take<T: Serialize + ?Sized>(contents: &T) -> Option<Box<dyn AnyTable>> {
+pub(crate) fn take<T: Serialize + ?Sized>(contents: &T) -> Option<Box<dyn AnyTable>> {
     SLOT.set(Slot::Wanted);
     // The caller meets an error again when it encodes the contents.
     let _ = cbor::encode_into(contents, &mut Vec::new());
@@ -93,7 +93,7 @@ pub fn take<T: Serialize + ?Sized>(contents: &T) -> Option<Box<dyn AnyTable>> {
 }
 
 /// Hands over a clone of a table if the encoder wants it, and returns whether it does.
-pub fn give<T: AnyTable + Clone>(table: &T) -> bool {
+pub(crate) fn give<T: AnyTable + Clone>(table: &T) -> bool {
     let is_wanted = matches!(SLOT.take(), Slot::Wanted);
     if is_wanted {
         SLOT.set(Slot::Answered(Box::new(table.clone())));
@@ -103,7 +103,10 @@ pub fn give<T: AnyTable + Clone>(table: &T) -> bool {
 
 /// Offers a table to the `Table` that `decode` decodes. If there is none, gets an empty one. Also
 /// returns whether the `Table` has accepted, which it does unless the types differ.
-pub fn offer<T>(table: &mut Option<Box<dyn AnyTable>>, decode: impl FnOnce() -> T) -> (T, bool) {
+pub(crate) fn offer<T>(
+    table: &mut Option<Box<dyn AnyTable>>,
+    decode: impl FnOnce() -> T,
+) -> (T, bool) {
     SLOT.set(Slot::Offered(table.take()));
     let result = decode();
     let (returned, is_accepted) = match SLOT.take() {
@@ -116,7 +119,7 @@ pub fn offer<T>(table: &mut Option<Box<dyn AnyTable>>, decode: impl FnOnce() -> 
 }
 
 /// Returns the table that the decoder offers, if it offers one of this type.
-pub fn claim<T: AnyTable + Clone + Default>() -> Option<T> {
+pub(crate) fn claim<T: AnyTable + Clone + Default>() -> Option<T> {
     let Slot::Offered(offered) = SLOT.take() else { return None };
     let offered = offered.unwrap_or_else(|| Box::new(T::default()));
     let claimed = (&*offered as &dyn Any).downcast_ref::<T>().cloned();

@@ -13,14 +13,17 @@ use serde::de::DeserializeOwned;
 const MAX_TRIALS: usize = 16;
 
 /// Decodes a value, unless a field that isn't empty would be lost.
-pub fn decode<T: Serialize + DeserializeOwned>(mut bytes: &[u8], depth: usize) -> Result<T> {
+pub(crate) fn decode<T: Serialize + DeserializeOwned>(mut bytes: &[u8], depth: usize) -> Result<T> {
     let value = decode_next(&mut bytes, depth)?;
     if bytes.is_empty() { Ok(value) } else { Err(Error("data follows the value".into())) }
 }
 
 /// Decodes the first value as [`decode`] does, and leaves the rest in `bytes`.
 #[inline]
-pub fn decode_next<T: Serialize + DeserializeOwned>(bytes: &mut &[u8], depth: usize) -> Result<T> {
+pub(crate) fn decode_next<T: Serialize + DeserializeOwned>(
+    bytes: &mut &[u8],
+    depth: usize,
+) -> Result<T> {
     let (all, mut buffered) = (*bytes, Buffered::new());
     let value: T = cbor::decode_next(bytes, depth, &mut buffered)?;
     if !buffered.is_empty()
@@ -40,7 +43,7 @@ fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
 
 /// Fails if `stored` has a lost field. `recode` decodes and encodes, and gives `again` for
 /// `stored`.
-pub fn check(
+pub(crate) fn check(
     stored: &[u8],
     buffered: &Buffered,
     again: &[u8],

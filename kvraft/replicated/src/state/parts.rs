@@ -20,14 +20,14 @@ const MAX_EXCESS: usize = 4;
 
 /// Announces the rows of a table in the first part.
 #[derive(Serialize, Deserialize)]
-pub struct TableHeader {
+pub(crate) struct TableHeader {
     /// See [`Place::offset`].
     offset: usize,
     rows: u64,
 }
 
 /// The rows that aren't saved yet. A row that only this has is freed as soon as it is saved.
-pub struct Saver {
+pub(crate) struct Saver {
     /// Each with its offset in the root.
     tables: VecDeque<(usize, Box<dyn AnyRows>)>,
     /// The blocks that are made, and how many of their bytes are in parts.
@@ -38,7 +38,7 @@ pub struct Saver {
 
 impl Saver {
     /// Also returns what a [`Loader`] needs beside the root. It takes the tables out of `frozen`.
-    pub fn new(frozen: &mut Frozen) -> (Self, Vec<TableHeader>) {
+    pub(crate) fn new(frozen: &mut Frozen) -> (Self, Vec<TableHeader>) {
         let check = RowCheck::new(frozen);
         let (mut tables, mut headers) = (VecDeque::new(), Vec::new());
         for Place { offset, table, .. } in frozen.places.drain(..) {
@@ -50,7 +50,7 @@ impl Saver {
     }
 
     /// Returns the next part, or `None` after the last one.
-    pub fn next_part(&mut self, min_bytes: usize) -> Result<Option<Vec<u8>>> {
+    pub(crate) fn next_part(&mut self, min_bytes: usize) -> Result<Option<Vec<u8>>> {
         let min_bytes = min_bytes.max(2 * BLOCK_HEADER);
         if self.taken == self.blocks.len() {
             (self.blocks, self.taken) = (Vec::new(), 0);
@@ -90,7 +90,7 @@ impl Saver {
 }
 
 /// A state of which rows are still missing.
-pub struct Loader {
+pub(crate) struct Loader {
     pub frozen: Frozen,
     /// The places that lack rows, each with the number of these.
     missing: VecDeque<(usize, u64)>,
@@ -101,7 +101,7 @@ pub struct Loader {
 impl Loader {
     /// Begins with the root, and learns the types of the tables from `M`. Also returns the state
     /// with empty tables, if `M` allows that.
-    pub fn new<M: DeserializeOwned>(
+    pub(crate) fn new<M: DeserializeOwned>(
         root: &[u8],
         headers: &[TableHeader],
     ) -> Result<(Self, Option<M>)> {
@@ -123,12 +123,12 @@ impl Loader {
         Ok((loader, without_rows))
     }
 
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.missing.is_empty() && self.unread.is_empty()
     }
 
     /// Loads the next part, and returns the number of its rows.
-    pub fn load(&mut self, part: &[u8]) -> Result<usize> {
+    pub(crate) fn load(&mut self, part: &[u8]) -> Result<usize> {
         let mut unread = std::mem::take(&mut self.unread);
         unread.extend_from_slice(part);
         let (mut rest, mut loaded) = (&unread[..], 0);

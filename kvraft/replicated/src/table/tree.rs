@@ -11,19 +11,19 @@ const MAX_ENTRIES: usize = 32;
 const MIN_ENTRIES: usize = MAX_ENTRIES / 4;
 
 /// Values are shared too, so that a copy of a leaf is cheap however large they are.
-pub type Row<K, V> = (K, Arc<V>);
+pub(crate) type Row<K, V> = (K, Arc<V>);
 
 /// A subtree, with a key that is at most its lowest key, and above all keys of earlier subtrees.
-pub type Child<K, V> = (K, Arc<Node<K, V>>);
+pub(crate) type Child<K, V> = (K, Arc<Node<K, V>>);
 
 /// A subtree. All its leaves are equally deep, and only the root may be empty.
-pub struct Node<K, V> {
+pub(crate) struct Node<K, V> {
     pub entries: Entries<K, V>,
     /// The sum of the digests of its rows, once it is known.
     pub digest: OnceLock<u64>,
 }
 
-pub enum Entries<K, V> {
+pub(crate) enum Entries<K, V> {
     Rows(Vec<Row<K, V>>),
     Children(Vec<Child<K, V>>),
 }
@@ -36,11 +36,11 @@ struct Inserted<K, V> {
 }
 
 impl<K, V> Node<K, V> {
-    pub fn new(entries: Entries<K, V>) -> Arc<Self> {
+    pub(crate) fn new(entries: Entries<K, V>) -> Arc<Self> {
         Arc::new(Self { entries, digest: OnceLock::new() })
     }
 
-    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&Row<K, V>>
+    pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&Row<K, V>>
     where
         K: Borrow<Q>,
     {
@@ -50,14 +50,14 @@ impl<K, V> Node<K, V> {
         }
     }
 
-    pub fn first(&self) -> Option<&Row<K, V>> {
+    pub(crate) fn first(&self) -> Option<&Row<K, V>> {
         match &self.entries {
             Entries::Rows(rows) => rows.first(),
             Entries::Children(children) => children.first()?.1.first(),
         }
     }
 
-    pub fn last(&self) -> Option<&Row<K, V>> {
+    pub(crate) fn last(&self) -> Option<&Row<K, V>> {
         match &self.entries {
             Entries::Rows(rows) => rows.last(),
             Entries::Children(children) => children.last()?.1.last(),
@@ -65,7 +65,7 @@ impl<K, V> Node<K, V> {
     }
 
     /// Returns the number of rows with a higher key. It visits their leaves, but not the rows.
-    pub fn count_after(&self, key: &K) -> usize
+    pub(crate) fn count_after(&self, key: &K) -> usize
     where
         K: Ord,
     {
@@ -88,7 +88,7 @@ impl<K, V> Node<K, V> {
 
     /// Frees about `budget` rows that no clone shares, and deducts them. Returns whether the rest
     /// can be dropped at no cost. The tree is of no use afterwards.
-    pub fn release(self: &mut Arc<Self>, budget: &mut usize) -> bool {
+    pub(crate) fn release(self: &mut Arc<Self>, budget: &mut usize) -> bool {
         let Some(node) = Arc::get_mut(self) else { return true };
         match &mut node.entries {
             Entries::Rows(rows) => {
@@ -110,17 +110,17 @@ impl<K, V> Node<K, V> {
 
 impl<K: Clone, V> Node<K, V> {
     /// Returns the entries to change them. Copies the node if it is shared.
-    pub fn edit(self: &mut Arc<Self>) -> &mut Entries<K, V> {
+    pub(crate) fn edit(self: &mut Arc<Self>) -> &mut Entries<K, V> {
         let node = Arc::make_mut(self);
         node.digest.take();
         &mut node.entries
     }
 
-    pub fn into_entries(self: Arc<Self>) -> Entries<K, V> {
+    pub(crate) fn into_entries(self: Arc<Self>) -> Entries<K, V> {
         Arc::unwrap_or_clone(self).entries
     }
 
-    pub fn get_mut<Q: Ord + ?Sized>(self: &mut Arc<Self>, key: &Q) -> Option<&mut Arc<V>>
+    pub(crate) fn get_mut<Q: Ord + ?Sized>(self: &mut Arc<Self>, key: &Q) -> Option<&mut Arc<V>>
     where
         K: Borrow<Q>,
     {
@@ -137,7 +137,7 @@ impl<K: Clone, V> Node<K, V> {
     }
 
     /// Inserts a row into the tree of which this is the root. Returns the value that it replaces.
-    pub fn insert(self: &mut Arc<Self>, row: Row<K, V>) -> Option<Arc<V>>
+    pub(crate) fn insert(self: &mut Arc<Self>, row: Row<K, V>) -> Option<Arc<V>>
     where
         K: Ord,
     {
@@ -182,7 +182,7 @@ impl<K: Clone, V> Node<K, V> {
     }
 
     /// Removes a row from the tree of which this is the root.
-    pub fn remove<Q: Ord + ?Sized>(self: &mut Arc<Self>, key: &Q) -> Option<Row<K, V>>
+    pub(crate) fn remove<Q: Ord + ?Sized>(self: &mut Arc<Self>, key: &Q) -> Option<Row<K, V>>
     where
         K: Borrow<Q>,
     {
@@ -229,7 +229,7 @@ impl<K: Clone, V> Clone for Node<K, V> {
 }
 
 impl<K: Clone, V> Entries<K, V> {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         match self {
             Self::Rows(rows) => rows.len(),
             Self::Children(children) => children.len(),

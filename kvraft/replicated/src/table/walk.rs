@@ -7,9 +7,10 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::{slice, vec};
 
-pub type Shared<'a, K, V> = Walk<slice::Iter<'a, Row<K, V>>, slice::Iter<'a, Child<K, V>>>;
-pub type Editing<'a, K, V> = Walk<slice::IterMut<'a, Row<K, V>>, slice::IterMut<'a, Child<K, V>>>;
-pub type Owning<K, V> = Walk<vec::IntoIter<Row<K, V>>, vec::IntoIter<Child<K, V>>>;
+pub(crate) type Shared<'a, K, V> = Walk<slice::Iter<'a, Row<K, V>>, slice::Iter<'a, Child<K, V>>>;
+pub(crate) type Editing<'a, K, V> =
+    Walk<slice::IterMut<'a, Row<K, V>>, slice::IterMut<'a, Child<K, V>>>;
+pub(crate) type Owning<K, V> = Walk<vec::IntoIter<Row<K, V>>, vec::IntoIter<Child<K, V>>>;
 
 type SharedRest<'a, K, V> = Rest<slice::Iter<'a, Row<K, V>>, slice::Iter<'a, Child<K, V>>>;
 type EditingRest<'a, K, V> = Rest<slice::IterMut<'a, Row<K, V>>, slice::IterMut<'a, Child<K, V>>>;
@@ -23,14 +24,14 @@ enum Rest<R, C> {
 }
 
 /// `R` iterates over the rows of a leaf, and `C` over the children of another node.
-pub struct Walk<R, C: Iterator> {
+pub(crate) struct Walk<R, C: Iterator> {
     /// In the order of their keys. So the deepest nodes are at the two ends.
     nodes: VecDeque<Rest<R, C>>,
     open: fn(C::Item) -> Rest<R, C>,
 }
 
 impl<'a, K, V> Shared<'a, K, V> {
-    pub fn shared(root: &'a Node<K, V>) -> Self {
+    pub(crate) fn shared(root: &'a Node<K, V>) -> Self {
         Self { nodes: [Self::open(root)].into(), open: |(_, child)| Self::open(child) }
     }
 
@@ -43,7 +44,7 @@ impl<'a, K, V> Shared<'a, K, V> {
 }
 
 impl<'a, K: Clone, V> Editing<'a, K, V> {
-    pub fn editing(root: &'a mut Arc<Node<K, V>>) -> Self {
+    pub(crate) fn editing(root: &'a mut Arc<Node<K, V>>) -> Self {
         Self { nodes: [Self::edit(root)].into(), open: |(_, child)| Self::edit(child) }
     }
 
@@ -57,7 +58,7 @@ impl<'a, K: Clone, V> Editing<'a, K, V> {
 
 impl<K: Clone, V> Owning<K, V> {
     /// Drops each node when it has been visited.
-    pub fn owning(root: Arc<Node<K, V>>) -> Self {
+    pub(crate) fn owning(root: Arc<Node<K, V>>) -> Self {
         Self { nodes: [Self::take(root)].into(), open: |(_, child)| Self::take(child) }
     }
 
@@ -71,7 +72,10 @@ impl<K: Clone, V> Owning<K, V> {
 
 impl<R: DoubleEndedIterator, C: DoubleEndedIterator> Walk<R, C> {
     /// Leaves out the rows outside a range. Call it before the first row is visited.
-    pub fn within<K: Borrow<Q>, V, Q: Ord + ?Sized>(mut self, range: &impl RangeBounds<Q>) -> Self
+    pub(crate) fn within<K: Borrow<Q>, V, Q: Ord + ?Sized>(
+        mut self,
+        range: &impl RangeBounds<Q>,
+    ) -> Self
     where
         R: AsRef<[Row<K, V>]>,
         C: AsRef<[Child<K, V>]>,

@@ -20,7 +20,7 @@ const POLL: Duration = Duration::from_millis(10);
 const FIRST_NUMBER: u64 = 1 << 32;
 
 /// Makes the operations of the bursts of one version.
-pub struct Source {
+pub(crate) struct Source {
     pub version: usize,
     pub calls: usize,
     pub next: AnyClient,
@@ -28,7 +28,7 @@ pub struct Source {
 
 /// How calls have ended.
 #[derive(Clone, Copy, Default)]
-pub struct Outcomes {
+pub(crate) struct Outcomes {
     pub done: usize,
     pub refused: usize,
     pub unknown: usize,
@@ -41,7 +41,7 @@ struct Call {
     poll: AnyCall,
 }
 
-pub struct Bursts {
+pub(crate) struct Bursts {
     sources: Vec<Source>,
     rng: Rng,
     next_number: u64,
@@ -54,7 +54,7 @@ pub struct Bursts {
 }
 
 impl Bursts {
-    pub fn new(sources: Vec<Source>, seed: u64) -> Self {
+    pub(crate) fn new(sources: Vec<Source>, seed: u64) -> Self {
         Self {
             sources,
             rng: Rng::stream(seed, [5, 0, 0]),
@@ -66,16 +66,16 @@ impl Bursts {
         }
     }
 
-    pub fn has_sources(&self) -> bool {
+    pub(crate) fn has_sources(&self) -> bool {
         !self.sources.is_empty()
     }
 
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.under_way.is_empty()
     }
 
     /// Begins a burst at one server, or at all. `versions` has the version of each computer.
-    pub fn begin(
+    pub(crate) fn begin(
         &mut self,
         world: &mut World<Node>,
         versions: &[Option<usize>],
@@ -105,7 +105,7 @@ impl Bursts {
     }
 
     /// Checks the calls that have ended. Returns the highest index that they have seen.
-    pub fn poll(
+    pub(crate) fn poll(
         &mut self,
         world: &World<Node>,
         history: &mut History,

@@ -33,7 +33,7 @@ impl fmt::Display for dyn Change {
 
 /// The changes in the order of the log, each as the first server has made it.
 #[derive(Default)]
-pub struct History {
+pub(crate) struct History {
     changes: BTreeMap<(u64, Cause), Box<dyn Change>>,
     index_of_call: BTreeMap<u64, u64>,
     /// The calls whose callers were told that nothing was done, with their errors.
@@ -42,7 +42,7 @@ pub struct History {
 }
 
 impl History {
-    pub fn add(&mut self, change: Box<dyn Change>) -> Result<(), String> {
+    pub(crate) fn add(&mut self, change: Box<dyn Change>) -> Result<(), String> {
         let key = (change.at().index, change.cause());
         if let Some(first) = self.changes.get(&key) {
             compare(&**first, &*change)?;
@@ -97,7 +97,7 @@ impl History {
     }
 
     /// Checks that a call isn't done, now or later.
-    pub fn forbid(&mut self, call: u64, error: Error) -> Result<(), String> {
+    pub(crate) fn forbid(&mut self, call: u64, error: Error) -> Result<(), String> {
         if let Some(index) = self.index_of_call.get(&call) {
             return Err(done_although_refused(*index, &error));
         }
@@ -107,7 +107,12 @@ impl History {
 
     /// Checks the reply to a call that began after a client had seen the entry `seen_before`.
     /// Returns the index of its operation.
-    pub fn check_reply(&self, call: u64, got: &dyn Value, seen_before: u64) -> Result<u64, String> {
+    pub(crate) fn check_reply(
+        &self,
+        call: u64,
+        got: &dyn Value,
+        seen_before: u64,
+    ) -> Result<u64, String> {
         let index = *self.index_of_call.get(&call).ok_or("a call is answered, but not done")?;
         check_order(index, seen_before + 1)?;
         let change = &self.changes[&(index, Cause::Operation)];
@@ -121,12 +126,12 @@ impl History {
     }
 
     /// Returns the time from the last change to the next deadline.
-    pub fn time_left(&self) -> Option<Duration> {
+    pub(crate) fn time_left(&self) -> Option<Duration> {
         self.last().and_then(|it| Some(it.deadline()?.saturating_sub(it.at().now)))
     }
 
     /// Adds the last changes to an error.
-    pub fn explain(&self, mut why: String) -> String {
+    pub(crate) fn explain(&self, mut why: String) -> String {
         if !self.changes.is_empty() {
             why.push_str("\nthe last changes:");
         }
@@ -138,7 +143,7 @@ impl History {
 }
 
 /// Checks that a client that sees the entry `index` doesn't see the past.
-pub fn check_order(index: u64, least: u64) -> Result<(), String> {
+pub(crate) fn check_order(index: u64, least: u64) -> Result<(), String> {
     if index < least {
         return Err(format!(
             "not linearizable\na client sees entry {index}, but must see {least} or a later one"

@@ -18,7 +18,7 @@ const PORTS: Range<u16> = 20_000..21_400;
 /// `LocalCluster` gets these ports, in any process.
 ///
 /// Dropping it deletes the directories, so keep it until the servers have stopped. The
-/// [guide](crate::guide#test-on-real-servers) has an example. Added in version 0.6.0.
+/// [guide](crate::guide#test-on-real-servers) has an example.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct LocalCluster {

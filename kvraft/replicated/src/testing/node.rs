@@ -23,23 +23,24 @@ use std::rc::Rc;
 use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
-pub const SERVERS: u16 = 3;
+pub(crate) const SERVERS: u16 = 3;
 
 /// Short, so that small tables have several parts.
 const PART_BYTES: usize = 1 << 10;
 
 /// Short, so that a run has many snapshots.
-pub const LOG_LIMIT: u64 = 2_000;
+pub(crate) const LOG_LIMIT: u64 = 2_000;
 
 /// The same for all machines.
-pub type Message = kvraft_engine::Message<raft::Message, OnceOp<Op>, Result<Reply, NoAnswer>>;
+pub(crate) type Message =
+    kvraft_engine::Message<raft::Message, OnceOp<Op>, Result<Reply, NoAnswer>>;
 
-pub type Cx<'a> = Context<'a, Message>;
+pub(crate) type Cx<'a> = Context<'a, Message>;
 
 /// Polls a call.
-pub type AnyCall = Box<dyn FnMut() -> Poll<Result<Box<dyn Value>, Error>>>;
+pub(crate) type AnyCall = Box<dyn FnMut() -> Poll<Result<Box<dyn Value>, Error>>>;
 
-pub trait AnyServer: Process<Message = Message> {
+pub(crate) trait AnyServer: Process<Message = Message> {
     fn call(&mut self, cx: &mut Cx<'_>, op: Op, id: RequestId) -> AnyCall;
 
     /// Makes a call without a request id, and drops it before it begins.
@@ -68,7 +69,7 @@ pub trait AnyServer: Process<Message = Message> {
     fn stop_reason(&self) -> Option<&str>;
 }
 
-pub struct SimulatedServer<M: Testable> {
+pub(crate) struct SimulatedServer<M: Testable> {
     version: Rc<Version<M>>,
     server: Server<MachineService<Observed<M>>>,
     clients: GatewayFrontend<Port<Observed<M>>>,
@@ -88,7 +89,7 @@ enum Input {
 }
 
 impl<M: Testable> SimulatedServer<M> {
-    pub fn boot(
+    pub(crate) fn boot(
         cx: &mut Cx<'_>,
         service: MachineService<Observed<M>>,
         version: Rc<Version<M>>,
@@ -272,7 +273,7 @@ impl<M: Testable> Process for SimulatedServer<M> {
 }
 
 /// A computer, which has no server before that is added, or after it is removed.
-pub struct Node(pub Option<Box<dyn AnyServer>>);
+pub(crate) struct Node(pub Option<Box<dyn AnyServer>>);
 
 impl Process for Node {
     type Message = Message;
@@ -314,7 +315,7 @@ impl Process for Node {
     }
 }
 
-pub fn poll<T>(pending: &mut Pending<T>) -> Poll<Result<T, Error>> {
+pub(crate) fn poll<T>(pending: &mut Pending<T>) -> Poll<Result<T, Error>> {
     Pin::new(pending).poll(&mut task::Context::from_waker(Waker::noop()))
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 /// A machine whose operations have the numbers of their calls.
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "")]
-pub struct Observed<M: Testable> {
+pub(crate) struct Observed<M: Testable> {
     pub machine: M,
     /// The index of the last change.
     pub index: u64,
@@ -25,14 +25,14 @@ pub struct Observed<M: Testable> {
 
 /// What changes a machine, in the order within one entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cause {
+pub(crate) enum Cause {
     Expiry,
     /// To this level.
     Upgrade(u16),
     Operation,
 }
 
-pub struct Noted<M: Testable> {
+pub(crate) struct Noted<M: Testable> {
     pub at: At,
     pub cause: Cause,
     pub call: Option<NotedCall<M>>,
@@ -41,7 +41,7 @@ pub struct Noted<M: Testable> {
     pub state: M,
 }
 
-pub struct NotedCall<M: Testable> {
+pub(crate) struct NotedCall<M: Testable> {
     pub number: u64,
     /// Operations needn't be `Clone`.
     pub op: Bytes,
@@ -50,7 +50,7 @@ pub struct NotedCall<M: Testable> {
 }
 
 impl<M: Testable> Observed<M> {
-    pub fn new(machine: M) -> Self {
+    pub(crate) fn new(machine: M) -> Self {
         Self { machine, index: 0, changes: RefCell::default() }
     }
 

@@ -38,7 +38,7 @@ struct Replacement {
     poll_at: SimTime,
 }
 
-pub struct Operator {
+pub(crate) struct Operator {
     installed: Vec<Installed>,
     deployments: VecDeque<Deployment>,
     /// The latest version that a server has run.
@@ -49,7 +49,7 @@ pub struct Operator {
 
 impl Operator {
     /// Adds the computers to a world, and plans what happens to them.
-    pub fn new(world: &mut World<Node>, test: &Test) -> Self {
+    pub(crate) fn new(world: &mut World<Node>, test: &Test) -> Self {
         let (versions, replaces) = (&test.versions, test.replaces_servers);
         let slower = Rng::stream(world.seed(), [4, 1, 0]).below(2 * u64::from(SERVERS)) as u16;
         let mut rng = Rng::stream(world.seed(), [4, 0, 0]);
@@ -80,21 +80,25 @@ impl Operator {
         Self { installed, deployments, latest: 0, replacement, rng }
     }
 
-    pub fn version_of(&self, server: NodeId) -> Option<usize> {
+    pub(crate) fn version_of(&self, server: NodeId) -> Option<usize> {
         self.installed[server.index()].get()
     }
 
     /// Returns the version of each computer.
-    pub fn versions(&self) -> Vec<Option<usize>> {
+    pub(crate) fn versions(&self) -> Vec<Option<usize>> {
         self.installed.iter().map(|it| it.get()).collect()
     }
 
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.deployments.is_empty() && self.replacement.is_none()
     }
 
     /// Does what is due.
-    pub fn advance(&mut self, world: &mut World<Node>, totals: &mut Totals) -> Result<(), String> {
+    pub(crate) fn advance(
+        &mut self,
+        world: &mut World<Node>,
+        totals: &mut Totals,
+    ) -> Result<(), String> {
         if self.deployments.front().is_some_and(|it| it.at <= world.now())
             && let Some(Deployment { server, version, .. }) = self.deployments.pop_front()
         {
@@ -112,7 +116,7 @@ impl Operator {
 
     /// Upgrades a server that has ended because it lacks a level. Returns false if it has ended for
     /// another reason.
-    pub fn revive(&mut self, world: &mut World<Node>, server: NodeId, reason: &str) -> bool {
+    pub(crate) fn revive(&mut self, world: &mut World<Node>, server: NodeId, reason: &str) -> bool {
         let is_outdated =
             self.version_of(server) < Some(self.latest) && reason.contains("has level");
         if is_outdated {
@@ -197,12 +201,12 @@ fn random_time(ms: &Range<u64>, rng: &mut Rng) -> SimTime {
 }
 
 /// Returns the server of a computer that is up.
-pub fn server_of(world: &World<Node>, id: NodeId) -> Option<&dyn AnyServer> {
+pub(crate) fn server_of(world: &World<Node>, id: NodeId) -> Option<&dyn AnyServer> {
     world.node(id)?.0.as_deref()
 }
 
 /// Calls a server in a step of its own, if it can take one.
-pub fn poke<T>(
+pub(crate) fn poke<T>(
     world: &mut World<Node>,
     id: NodeId,
     call: impl FnOnce(&mut dyn AnyServer, &mut Cx<'_>) -> T,

@@ -34,7 +34,7 @@ const MAX_CLOCK: Duration = Duration::from_secs(1_000);
 
 /// What all runs of a simulation have in common.
 #[derive(Clone)]
-pub struct Test {
+pub(crate) struct Test {
     /// From the first to the last.
     pub versions: Vec<Rc<dyn AnyVersion>>,
     pub replaces_servers: bool,
@@ -43,7 +43,7 @@ pub struct Test {
 }
 
 /// Why a run has failed.
-pub struct Failure {
+pub(crate) struct Failure {
     /// Its first line says what kind of failure it is.
     pub text: String,
     pub is_panic: bool,
@@ -51,7 +51,7 @@ pub struct Failure {
 
 impl Test {
     /// Returns the test for a seed. Every third one replaces a server.
-    pub fn for_seed(&self, seed: u64) -> Self {
+    pub(crate) fn for_seed(&self, seed: u64) -> Self {
         Self { replaces_servers: self.replaces_servers || seed % 3 == 2, ..self.clone() }
     }
 
@@ -59,7 +59,7 @@ impl Test {
         SERVERS + u16::from(self.replaces_servers)
     }
 
-    pub fn random_plan(&self, seed: u64) -> Plan {
+    pub(crate) fn random_plan(&self, seed: u64) -> Plan {
         let schedule = FaultSchedule {
             nodes: (0..self.computers()).map(NodeId::new).collect(),
             during: SimTime::ZERO..END_OF_FAULTS,
@@ -73,7 +73,7 @@ impl Test {
     }
 
     /// Makes a run, and adds to `totals` what happens in it.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         seed: u64,
         plan: &Plan,

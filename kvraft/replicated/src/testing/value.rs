@@ -10,7 +10,7 @@ use std::fmt::Debug;
 /// How many characters of a whole value a failure shows.
 const SHOWN: usize = 1_000;
 
-pub trait Value: Any + Debug {
+pub(crate) trait Value: Any + Debug {
     /// Returns `None` if the other value is of another version.
     fn equals(&self, other: &dyn Value) -> Option<bool>;
 
@@ -50,22 +50,22 @@ impl<T: Serialize + Debug + PartialEq + 'static> Value for T {
     }
 }
 
-pub fn is_same_version(one: &dyn Value, other: &dyn Value) -> bool {
+pub(crate) fn is_same_version(one: &dyn Value, other: &dyn Value) -> bool {
     (one as &dyn Any).type_id() == (other as &dyn Any).type_id()
 }
 
 /// States of different versions are compared as real servers compare them.
-pub fn is_same_state(one: &dyn Value, other: &dyn Value) -> bool {
+pub(crate) fn is_same_state(one: &dyn Value, other: &dyn Value) -> bool {
     one.equals(other).unwrap_or_else(|| one.digest() == other.digest())
 }
 
-pub fn is_same_reply(one: &dyn Value, other: &dyn Value) -> bool {
+pub(crate) fn is_same_reply(one: &dyn Value, other: &dyn Value) -> bool {
     let are_comparable = || is_same_version(one, other) || one.shapes().agree(&other.shapes());
     is_same_state(one, other) || !are_comparable()
 }
 
 /// Describes where two values that aren't equal differ first, with a label for each.
-pub fn describe_difference(values: [&dyn Value; 2], [one, other]: [&str; 2]) -> String {
+pub(crate) fn describe_difference(values: [&dyn Value; 2], [one, other]: [&str; 2]) -> String {
     let (texts, order) = if is_same_version(values[0], values[1]) {
         (values.map(|it| format!("{it:?}")), Order::Counts)
     } else {
@@ -79,6 +79,6 @@ pub fn describe_difference(values: [&dyn Value; 2], [one, other]: [&str; 2]) -> 
     format!("the first difference is in {place}\n  {one}: {first}\n  {other}: {second}")
 }
 
-pub fn short(value: &(impl Debug + ?Sized)) -> String {
+pub(crate) fn short(value: &(impl Debug + ?Sized)) -> String {
     shorten(&format!("{value:?}"), SHOWN)
 }

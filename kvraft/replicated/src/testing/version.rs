@@ -21,7 +21,7 @@ use std::time::Duration;
 /// The rows of tables are saved and loaded after one change in as many as they have these rows.
 const ROWS_PER_CHANGE: usize = 32;
 
-pub type Next<M> =
+pub(crate) type Next<M> =
     Box<dyn FnMut(Option<&<M as crate::Machine>::Reply>, &mut Rng) -> <M as crate::Machine>::Op>;
 
 type MakeNext<M> = Rc<dyn Fn() -> Next<M>>;
@@ -33,7 +33,7 @@ type Check<M> =
 
 type UpgradeCheck<M> = Rc<dyn Fn(&M, &M) -> bool>;
 
-pub struct Version<M: crate::Machine> {
+pub(crate) struct Version<M: crate::Machine> {
     /// Takes the number of a server, from 1.
     pub initial: Rc<dyn Fn(usize) -> M>,
     pub clients: Vec<MakeNext<M>>,
@@ -58,9 +58,9 @@ impl<M: crate::Machine> Clone for Version<M> {
 }
 
 /// Takes the number of a call and the last reply, and returns a client's next operation.
-pub type AnyClient = Box<dyn FnMut(u64, Option<&dyn Value>, &mut Rng) -> Result<Op, String>>;
+pub(crate) type AnyClient = Box<dyn FnMut(u64, Option<&dyn Value>, &mut Rng) -> Result<Op, String>>;
 
-pub trait AnyVersion {
+pub(crate) trait AnyVersion {
     fn level(&self) -> u16;
 
     /// Returns the initial state of a server, after checking it.
@@ -142,7 +142,7 @@ fn encode_call<M: Testable>(call: &(u64, M::Op)) -> Result<Op, String> {
 }
 
 /// A change that a server has made.
-pub trait Change {
+pub(crate) trait Change {
     fn at(&self) -> At;
 
     fn cause(&self) -> Cause;
@@ -161,13 +161,13 @@ pub trait Change {
     fn check_snapshot(&self, count: usize) -> Result<(), String>;
 }
 
-pub struct Call<'a> {
+pub(crate) struct Call<'a> {
     pub number: u64,
     pub op: &'a str,
     pub reply: &'a dyn Value,
 }
 
-pub struct ChangeOf<M: Testable> {
+pub(crate) struct ChangeOf<M: Testable> {
     pub version: Rc<Version<M>>,
     pub noted: Noted<M>,
 }

@@ -1,6 +1,7 @@
 //! Tests of real servers, of upgrades, and of the guide. Plain `cargo test` leaves them out: run
 //! `cargo test --test slow`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::time::Duration;
 
 /// A sync of this length hangs: it ends only when its server is restarted.
-pub const HANG: Duration = Duration::from_secs(36_000);
+pub(crate) const HANG: Duration = Duration::from_secs(36_000);
 
 /// What the random cases of a campaign have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -94,7 +94,7 @@ pub struct Case {
 /// What else happens in a case with clerks. Chances are in 1,000.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct ClerkOptions {
+pub(crate) struct ClerkOptions {
     /// Whether calls aim at changes, have timeouts of their own, are cancelled, resumed or
     /// released, and include scripts that fail.
     pub varies_calls: bool,
@@ -118,7 +118,7 @@ impl ClerkOptions {
 /// Whether a clerk reaches other servers than those whose addresses it has got.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Reach {
+pub(crate) enum Reach {
     #[default]
     All,
     OthersRefuse,
@@ -128,7 +128,7 @@ pub enum Reach {
 /// See [`kvraft_store::group::Layout`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Layout {
+pub(crate) enum Layout {
     #[default]
     Strings,
     Split,
@@ -138,7 +138,7 @@ pub enum Layout {
 /// The settings of all servers. `None` means that no case reaches the limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Limits {
+pub(crate) struct Limits {
     pub max_data: Option<usize>,
     pub max_input: Option<usize>,
     pub log_limit: Option<u64>,
@@ -181,7 +181,7 @@ pub struct Limits {
 /// The one server of each group whose time of day is wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct WrongClock {
+pub(crate) struct WrongClock {
     /// Its place in the group.
     pub server: u16,
     /// Negative if it is behind.
@@ -193,7 +193,7 @@ pub struct WrongClock {
 /// The `--database-limit` of one database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Quota {
+pub(crate) struct Quota {
     pub database: u8,
     /// The servers of a group take these in turn. With `None`, a server lacks the option.
     pub bytes: [Option<usize>; 3],
@@ -202,7 +202,7 @@ pub struct Quota {
 
 impl Quota {
     /// Returns the limit at a server.
-    pub fn bytes_at(&self, server: NodeId) -> Option<usize> {
+    pub(crate) fn bytes_at(&self, server: NodeId) -> Option<usize> {
         self.bytes[server.index() % self.bytes.len()]
     }
 }
@@ -210,7 +210,7 @@ impl Quota {
 /// The keys that a database may lose.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Evicts {
+pub(crate) enum Evicts {
     #[default]
     Nothing,
     AllKeys,
@@ -219,7 +219,7 @@ pub enum Evicts {
 
 impl Limits {
     /// Returns the `--database-limit` of a server.
-    pub fn database_limit(&self, server: NodeId) -> Option<DatabaseLimit> {
+    pub(crate) fn database_limit(&self, server: NodeId) -> Option<DatabaseLimit> {
         let quota @ Quota { database, evicts, .. } = self.quota?;
         let policy = match evicts {
             Evicts::Nothing => Policy::NoEviction,
@@ -230,29 +230,29 @@ impl Limits {
     }
 
     /// Returns the sizes above which commands are large.
-    pub fn sizes(&self) -> Sizes {
+    pub(crate) fn sizes(&self) -> Sizes {
         let Some(piece) = self.piece_bytes else { return Sizes::REAL };
         let effects = 4 * piece;
         Sizes { piece, string: 2 * piece, message: 8 * piece, effects, deletion: effects }
     }
 
     /// Returns whether steps can take long.
-    pub fn has_long_steps(&self) -> bool {
+    pub(crate) fn has_long_steps(&self) -> bool {
         self.script_ms.is_some() || self.piece_bytes.is_some()
     }
 
     /// Returns how long it takes to sync or to send this many bytes.
-    pub fn time_for(&self, bytes: usize) -> Duration {
+    pub(crate) fn time_for(&self, bytes: usize) -> Duration {
         Duration::from_millis(self.piece_ms.unwrap_or(0)) * (bytes / self.sizes().piece) as u32
     }
 
     /// Returns how many times as long a phase may take because of slow disks and links.
-    pub fn slowness(&self) -> u32 {
+    pub(crate) fn slowness(&self) -> u32 {
         1 + self.piece_ms.unwrap_or(0) as u32 / 5
     }
 
     /// Returns whether a message of this length delays those behind it.
-    pub fn is_slow_message(&self, bytes: usize) -> bool {
+    pub(crate) fn is_slow_message(&self, bytes: usize) -> bool {
         self.piece_ms.is_some() && bytes > 4 * self.sizes().piece
     }
 }
@@ -261,7 +261,7 @@ impl Limits {
 /// chance in 1,000.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Streams {
+pub(crate) struct Streams {
     /// That bytes arrive in one more piece.
     pub cuts: u32,
     /// That a piece is late, and all that follow it.
@@ -273,7 +273,7 @@ pub struct Streams {
 /// What a person asks the store for. Groups count from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Change {
+pub(crate) enum Change {
     Join(u16),
     Leave(u16),
     Move {
@@ -292,7 +292,7 @@ pub enum Change {
 /// Commands that a client sends together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Pipeline {
+pub(crate) struct Pipeline {
     /// The client also waits until its last pipeline is answered.
     pub at_ms: u64,
     /// The server to which the client connects anew, modulo the number of those that have joined.
@@ -310,7 +310,7 @@ pub struct Pipeline {
 /// How a client ends its connection after a pipeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Ending {
+pub(crate) enum Ending {
     /// It closes its direction, and reads the answers.
     HalfClose,
     /// It does so after this time, unless it has all answers.

@@ -19,11 +19,11 @@ mod thaws;
 mod types;
 mod wires;
 
-pub use clerks::events::CLERK_EVENTS;
-pub use restore::RESTORED;
+pub(crate) use clerks::events::CLERK_EVENTS;
+pub(crate) use restore::RESTORED;
 pub use scale::count_puts;
-pub use sockets::BOUND;
-pub use wires::OCCUPIED_LINK;
+pub(crate) use sockets::BOUND;
+pub(crate) use wires::OCCUPIED_LINK;
 
 use crate::case::{Case, HANG, Pipeline};
 use crate::features::Pairs;
@@ -49,7 +49,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 const CATCHING_UP: Duration = Duration::from_millis(250);
 
 /// What a run has led to.
-pub struct Run {
+pub(crate) struct Run {
     pub history: Vec<Conversation>,
     /// When no client of a case with types was left, and nothing was under way.
     pub settled: Option<SimTime>,
@@ -86,7 +86,7 @@ struct Cluster<'a> {
     gauges: Gauges,
 }
 
-pub fn run(case: &Case, trace: Trace) -> Run {
+pub(crate) fn run(case: &Case, trace: Trace) -> Run {
     let mut cluster = Cluster::new(case, trace);
     let phases =
         || cluster.start().and_then(|()| cluster.suffer()).and_then(|()| cluster.recover());

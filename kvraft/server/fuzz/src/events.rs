@@ -10,7 +10,7 @@ use crate::words::is;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often each event occurred.
-pub type Counts = BTreeMap<&'static str, u64>;
+pub(crate) type Counts = BTreeMap<&'static str, u64>;
 
 const ERRORS: &[&str] = &[
     "CROSSSLOT Keys in request",
@@ -111,7 +111,7 @@ const RESP3: &str = "null of RESP3";
 const UNANSWERED: &str = "connection ends before an answer";
 
 /// Returns all events: errors, commands that succeed, and some others.
-pub fn all(kind: Kind) -> Vec<&'static str> {
+pub(crate) fn all(kind: Kind) -> Vec<&'static str> {
     if kind == Kind::Clerks {
         return crate::cluster::CLERK_EVENTS.into();
     }
@@ -148,7 +148,11 @@ pub fn all(kind: Kind) -> Vec<&'static str> {
     ERRORS.iter().chain(NOTES).copied().chain(commands).chain(others).collect()
 }
 
-pub fn count(history: &[Conversation], notes: &[(&'static str, u64)], has_types: bool) -> Counts {
+pub(crate) fn count(
+    history: &[Conversation],
+    notes: &[(&'static str, u64)],
+    has_types: bool,
+) -> Counts {
     let errors = if has_types { WITH_TYPES } else { ERRORS };
     let mut counts: Counts = notes.iter().copied().collect();
     let mut add = |event| *counts.entry(event).or_default() += 1;

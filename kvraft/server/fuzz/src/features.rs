@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Feature {
+pub(crate) enum Feature {
     // A client waits for the answer to such a command.
     LargeCommand,
     BlockingPop,
@@ -48,11 +48,11 @@ const ALL: [Feature; 16] = [
 
 /// In how many cases each pair was active at once. The later feature of [`ALL`] comes first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pairs(BTreeMap<(Feature, Feature), u64>);
+pub(crate) struct Pairs(BTreeMap<(Feature, Feature), u64>);
 
 impl Pairs {
     /// Notes a moment of one case.
-    pub fn on_active(&mut self, active: &BTreeSet<Feature>) {
+    pub(crate) fn on_active(&mut self, active: &BTreeSet<Feature>) {
         for later in active {
             for earlier in active.range(..later) {
                 self.0.insert((*later, *earlier), 1);
@@ -60,13 +60,13 @@ impl Pairs {
         }
     }
 
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         for (pair, cases) in &other.0 {
             *self.0.entry(*pair).or_default() += cases;
         }
     }
 
-    pub fn missing(&self) -> Vec<String> {
+    pub(crate) fn missing(&self) -> Vec<String> {
         let mut missing = Vec::new();
         for (place, later) in ALL.iter().enumerate() {
             for earlier in &ALL[..place] {

@@ -11,12 +11,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 pub const EPOCH_MS: i64 = 1_800_000_000_000;
 
 /// Returns the time of day in milliseconds since 1970.
-pub fn time_of_day(time: SimTime) -> i64 {
+pub(crate) fn time_of_day(time: SimTime) -> i64 {
     EPOCH_MS + (time.as_nanos() / 1_000_000).cast_signed()
 }
 
 /// The commands of one connection.
-pub struct Conversation {
+pub(crate) struct Conversation {
     pub server: NodeId,
     /// Above 0, the first command selects it.
     pub database: u8,
@@ -27,13 +27,13 @@ pub struct Conversation {
     pub is_half_closed: bool,
 }
 
-pub struct Request {
+pub(crate) struct Request {
     pub words: Words,
     pub sent: SimTime,
     pub answer: Option<Answer>,
 }
 
-pub struct Answer {
+pub(crate) struct Answer {
     pub reply: Reply,
     pub types: Types,
     pub at: SimTime,
@@ -44,7 +44,7 @@ pub struct Answer {
 impl Conversation {
     /// Iterates backwards over the commands, each with the time until which it may take effect.
     /// `end` is the end of the run.
-    pub fn with_ends(&self, end: SimTime) -> impl Iterator<Item = (&Request, SimTime)> {
+    pub(crate) fn with_ends(&self, end: SimTime) -> impl Iterator<Item = (&Request, SimTime)> {
         let mut ended = end;
         self.requests.iter().rev().map(move |request| {
             match &request.answer {
@@ -58,27 +58,27 @@ impl Conversation {
 }
 
 impl Request {
-    pub fn reply(&self) -> Option<&Reply> {
+    pub(crate) fn reply(&self) -> Option<&Reply> {
         self.answer.as_ref().map(|answer| &answer.reply)
     }
 
-    pub fn without_once(&self) -> &[Bytes] {
+    pub(crate) fn without_once(&self) -> &[Bytes] {
         &self.words[if is(&self.words[0], "ONCE") && self.words.len() > 3 { 3 } else { 0 }..]
     }
 
     /// Returns the timeout of a blocking command.
-    pub fn timeout(&self) -> Option<&Bytes> {
+    pub(crate) fn timeout(&self) -> Option<&Bytes> {
         let words = self.without_once();
         let is_pop = ["BLPOP", "BRPOP", "BZPOPMIN", "BLMOVE"].iter().any(|it| is(&words[0], it));
         if is_pop { words.last() } else { words.iter().skip_while(|it| !is(it, "BLOCK")).nth(1) }
     }
 
-    pub fn is_for_subscribers(&self) -> bool {
+    pub(crate) fn is_for_subscribers(&self) -> bool {
         self.words[0].ends_with(b"SUBSCRIBE")
     }
 
     /// Returns a failure that is about this command.
-    pub fn failure(&self, property: &'static str, why: &str) -> Failure {
+    pub(crate) fn failure(&self, property: &'static str, why: &str) -> Failure {
         Failure { property, facts: format!("{why}: {self}") }
     }
 }

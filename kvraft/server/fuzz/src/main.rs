@@ -18,7 +18,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Exit status: 0 if no case failed, 1 if one failed, 2 for invalid arguments or files, 3 if an
 /// event never occurred in 1,000 cases or more.
 #[derive(Parser)]
-#[command(version = labgob::internal::RELEASE, args_conflicts_with_subcommands = true)]
+#[command(version, args_conflicts_with_subcommands = true)]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 struct Arguments {
     /// How many cases to run [default: 1000, or 1 with --seed]

@@ -9,19 +9,19 @@ mod collections;
 mod expiry;
 mod keys;
 mod limits;
-pub mod lua;
-pub mod messages;
+pub(crate) mod lua;
+pub(crate) mod messages;
 mod scripts;
-pub mod sightings;
+pub(crate) mod sightings;
 mod sizes;
 mod strings;
 mod table;
 
-pub use collections::{ORPHANED, TYPED};
-pub use keys::matches;
-pub use limits::{LastUse, Limit, PipelineId};
-pub use scripts::{RELEASE_TEXT, SCRIPTS};
-pub use table::{COMMANDS, Effect, Keys, Spec, Split};
+pub(crate) use collections::{ORPHANED, TYPED};
+pub(crate) use keys::matches;
+pub(crate) use limits::{LastUse, Limit, PipelineId};
+pub(crate) use scripts::{RELEASE_TEXT, SCRIPTS};
+pub(crate) use table::{COMMANDS, Effect, Keys, Spec, Split};
 
 use crate::reply::Reply;
 use crate::words::{show, show_all};
@@ -32,8 +32,8 @@ use sizes::Size;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-pub const MAX_KEY: usize = 64 << 10;
-pub const MAX_VALUE: usize = 8 << 20;
+pub(crate) const MAX_KEY: usize = 64 << 10;
+pub(crate) const MAX_VALUE: usize = 8 << 20;
 
 /// The values in the answer to a command or a transaction always fit up to this size. The limit
 /// depends on whether it writes.
@@ -51,10 +51,10 @@ const IMPOSSIBLE: &str = "impossible";
 type Done = Result<Reply, &'static str>;
 
 /// A watched key, and a number that no other `WATCH` has.
-pub type Mark = (Bytes, usize);
+pub(crate) type Mark = (Bytes, usize);
 
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct State {
+pub(crate) struct State {
     entries: BTreeMap<Bytes, Entry>,
     /// The watched keys that haven't changed.
     unchanged: BTreeSet<Mark>,
@@ -79,7 +79,7 @@ struct Entry {
 
 /// What happens at one moment.
 #[derive(Clone)]
-pub enum Action {
+pub(crate) enum Action {
     Watch(Mark),
     /// An `EXEC` that does nothing, because one of these keys has changed.
     Prevented(Vec<Mark>),
@@ -91,7 +91,7 @@ pub enum Action {
 
 /// A command, and what the client knows of its answer.
 #[derive(Clone)]
-pub struct Step {
+pub(crate) struct Step {
     pub spec: &'static Spec,
     pub words: Vec<Bytes>,
     pub reply: Reply,
@@ -101,7 +101,7 @@ pub struct Step {
 
 /// Between which times of day an action happens, in milliseconds.
 #[derive(Clone, Copy, Default)]
-pub struct Span {
+pub(crate) struct Span {
     pub from: i64,
     pub to: i64,
     pub timing: Timing,
@@ -109,7 +109,7 @@ pub struct Span {
 
 /// How exactly the servers keep time, in milliseconds. `None` means that there is no bound.
 #[derive(Clone, Copy, Default)]
-pub struct Timing {
+pub(crate) struct Timing {
     /// How long a key may outlive its deadline.
     pub lateness: Option<i64>,
     /// How far the time of day at a server may be from the true one.
@@ -118,7 +118,7 @@ pub struct Timing {
 
 /// An action under way.
 #[derive(Default)]
-pub struct Call {
+pub(crate) struct Call {
     state: State,
     span: Span,
     /// The choices of this attempt. Further ones are `false`.
@@ -134,7 +134,7 @@ pub struct Call {
 
 /// Returns the states that an action can lead to, with the answers that the client has got. `keys`
 /// are those that it uses, or `None` for all.
-pub fn outcomes(
+pub(crate) fn outcomes(
     state: &State,
     action: &Action,
     keys: Option<&[Bytes]>,
@@ -186,24 +186,24 @@ pub fn outcomes(
 }
 
 impl Action {
-    pub fn steps(&self) -> &[Step] {
+    pub(crate) fn steps(&self) -> &[Step] {
         match self {
             Self::Commands(_, steps) | Self::Refused(steps) => steps,
             Self::Watch(_) | Self::Prevented(_) => &[],
         }
     }
 
-    pub fn may_write(&self) -> bool {
+    pub(crate) fn may_write(&self) -> bool {
         self.steps().iter().any(|step| step.spec.effect != Effect::Reads)
     }
 }
 
 impl State {
-    pub fn is_within_unit(&self) -> bool {
+    pub(crate) fn is_within_unit(&self) -> bool {
         self.unit.is_some()
     }
 
-    pub fn value(&self, key: &[u8]) -> Option<&Bytes> {
+    pub(crate) fn value(&self, key: &[u8]) -> Option<&Bytes> {
         self.entries.get(key).map(|entry| &entry.value)
     }
 
@@ -323,7 +323,7 @@ impl Call {
 }
 
 /// Reads a number, which has only one spelling.
-pub fn integer(word: &[u8]) -> Result<i64, &'static str> {
+pub(crate) fn integer(word: &[u8]) -> Result<i64, &'static str> {
     let number = str::from_utf8(word).ok().and_then(|text| text.parse::<i64>().ok());
     number.filter(|number| number.to_string().as_bytes() == word).ok_or(NOT_AN_INTEGER)
 }

@@ -32,7 +32,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The error for a command that a split database lacks.
-pub const SPLIT: &str = "ERR unknown command…SELECT another database";
+pub(crate) const SPLIT: &str = "ERR unknown command…SELECT another database";
 
 /// The same for a script.
 const NO_LUA: &str = "ERR unknown script";
@@ -101,7 +101,7 @@ impl Facts<'_> {
 }
 
 /// Checks a run. Returns whether the search has come to a result.
-pub fn check(case: &Case, run: &Run, events: &Events) -> Result<bool, Failure> {
+pub(crate) fn check(case: &Case, run: &Run, events: &Events) -> Result<bool, Failure> {
     let history = &run.history;
     let databases: BTreeSet<u8> = history.iter().map(|it| it.database).collect();
     let has_long_values = {

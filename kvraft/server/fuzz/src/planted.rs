@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// A bug. A command is named by the beginning of its text, and the first such command is meant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Planted {
+pub(crate) enum Planted {
     /// A command gets this line of RESP.
     Reply(String, String),
     /// The server closes the connection in place of its answer to a command.
@@ -26,14 +26,14 @@ pub enum Planted {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ClerkError {
+pub(crate) enum ClerkError {
     Unavailable,
     Cancelled,
     Forgotten,
 }
 
 impl ClerkError {
-    pub fn kind(self) -> ErrorKind {
+    pub(crate) fn kind(self) -> ErrorKind {
         match self {
             Self::Unavailable => ErrorKind::Unavailable,
             Self::Cancelled => ErrorKind::Cancelled,
@@ -44,7 +44,7 @@ impl ClerkError {
 
 impl Planted {
     /// Changes what clients have seen.
-    pub fn apply(&self, history: &mut [Conversation]) {
+    pub(crate) fn apply(&self, history: &mut [Conversation]) {
         match self {
             Self::Reply(command, line) => {
                 let (conversation, place) = find(history, command);

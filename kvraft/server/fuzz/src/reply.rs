@@ -6,7 +6,7 @@ use std::fmt;
 
 /// An answer in RESP2 or RESP3. The last three variants stand for several answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
+pub(crate) enum Reply {
     Status(String),
     /// An expected error has only the beginning of the text, and perhaps its end after `…`.
     Error(String),
@@ -22,23 +22,23 @@ pub enum Reply {
 }
 
 /// The type bytes of an answer that depend on the protocol: nulls, doubles, maps and pushes.
-pub type Types = Vec<u8>;
+pub(crate) type Types = Vec<u8>;
 
 impl Reply {
-    pub fn ok() -> Self {
+    pub(crate) fn ok() -> Self {
         Self::Status("OK".into())
     }
 
-    pub fn count(count: usize) -> Self {
+    pub(crate) fn count(count: usize) -> Self {
         Self::Integer(count.try_into().expect("it counts what is in memory"))
     }
 
-    pub fn bulks(words: Vec<Bytes>) -> Self {
+    pub(crate) fn bulks(words: Vec<Bytes>) -> Self {
         Self::Array(words.into_iter().map(Self::Bulk).collect())
     }
 
     /// Returns the words of a message for a subscriber.
-    pub fn message(&self) -> Option<Vec<Bytes>> {
+    pub(crate) fn message(&self) -> Option<Vec<Bytes>> {
         let Self::Array(all) = self else { return None };
         let words =
             all.iter().map(|it| if let Self::Bulk(it) = it { Some(it.clone()) } else { None });
@@ -46,14 +46,14 @@ impl Reply {
     }
 
     /// Returns whether this is an error with this beginning, and with the end after `…`.
-    pub fn is_error(&self, pattern: &str) -> bool {
+    pub(crate) fn is_error(&self, pattern: &str) -> bool {
         let Self::Error(text) = self else { return false };
         let (start, end) = pattern.split_once('…').unwrap_or((pattern, ""));
         text.starts_with(start) && text.ends_with(end)
     }
 
     /// Returns whether this answer can be the expected one.
-    pub fn fits(&self, expected: &Self) -> bool {
+    pub(crate) fn fits(&self, expected: &Self) -> bool {
         let range = |reply: &Self| match *reply {
             Self::Integer(number) => Some((number, number)),
             Self::Between(least, most) => Some((least, most)),
@@ -74,7 +74,7 @@ impl Reply {
 
     /// Takes the first answer from `input`. Returns `None` if it is incomplete; `input` is of no
     /// use then.
-    pub fn parse(input: &mut &[u8], types: &mut Types) -> Result<Option<Self>, String> {
+    pub(crate) fn parse(input: &mut &[u8], types: &mut Types) -> Result<Option<Self>, String> {
         let Some(end) = input.windows(2).position(|it| it == b"\r\n") else { return Ok(None) };
         let line = &input[..end];
         *input = &input[end + 2..];

@@ -3,11 +3,11 @@
 use labgob::Bytes;
 
 /// A command: its name and its arguments.
-pub type Words = Vec<Bytes>;
+pub(crate) type Words = Vec<Bytes>;
 
 /// Splits a text at spaces. `''` is the empty word, `%0a` a byte, and `a^9` is `a` with dots up to
 /// 9 bytes.
-pub fn words(text: &str) -> Words {
+pub(crate) fn words(text: &str) -> Words {
     text.split(' ').map(word).collect()
 }
 
@@ -27,7 +27,7 @@ fn word(text: &str) -> Bytes {
 }
 
 /// Returns a word for people to read. A long one is cut short.
-pub fn show(word: &[u8]) -> String {
+pub(crate) fn show(word: &[u8]) -> String {
     match word.len() {
         0 => "''".into(),
         1..=48 => word.escape_ascii().to_string(),
@@ -35,22 +35,22 @@ pub fn show(word: &[u8]) -> String {
     }
 }
 
-pub fn show_all(words: &[Bytes]) -> String {
+pub(crate) fn show_all(words: &[Bytes]) -> String {
     words.iter().map(|word| show(word)).collect::<Vec<_>>().join(" ")
 }
 
-pub fn is(word: &[u8], name: &str) -> bool {
+pub(crate) fn is(word: &[u8], name: &str) -> bool {
     word.eq_ignore_ascii_case(name.as_bytes())
 }
 
 /// Returns the bytes of a command that begins with `!`. A client sends them as they are, and they
 /// must violate the protocol.
-pub fn garbage(words: &[Bytes]) -> Option<&[u8]> {
+pub(crate) fn garbage(words: &[Bytes]) -> Option<&[u8]> {
     words[0].strip_prefix(b"!")
 }
 
 /// Appends a command as an array, or as a line if that is wanted and possible.
-pub fn encode(words: &[Bytes], is_inline: bool, to: &mut Vec<u8>) {
+pub(crate) fn encode(words: &[Bytes], is_inline: bool, to: &mut Vec<u8>) {
     if let Some(bytes) = garbage(words) {
         to.extend_from_slice(bytes);
     } else if is_inline && words.iter().map(|word| word.len()).sum::<usize>() < 1_000 {
@@ -75,8 +75,9 @@ pub fn encode(words: &[Bytes], is_inline: bool, to: &mut Vec<u8>) {
 }
 
 /// The keys of most commands. They are in four slots.
-pub const KEYS: [&str; 7] = ["{a}0", "{b}0", "{a}1", "{b}1", "{c}0", "{a}2", "k%20%0d%0a%ff"];
+pub(crate) const KEYS: [&str; 7] =
+    ["{a}0", "{b}0", "{a}1", "{b}1", "{c}0", "{a}2", "k%20%0d%0a%ff"];
 
 /// The keys of a case with types. They are in one slot, so that groups keep the order of all
 /// commands.
-pub const TYPED_KEYS: [&str; 7] = ["{a}q", "{a}r", "{a}0", "{a}z", "{a}x", "{a}h", "{a}s"];
+pub(crate) const TYPED_KEYS: [&str; 7] = ["{a}q", "{a}r", "{a}0", "{a}z", "{a}x", "{a}h", "{a}s"];

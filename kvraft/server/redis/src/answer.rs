@@ -146,7 +146,7 @@ pub(crate) enum Guarantee {
 
 impl Answer {
     #[inline]
-    pub fn needs(&self) -> Needs {
+    pub(crate) fn needs(&self) -> Needs {
         let (responses, guarantee) = match self {
             Self::Response
             | Self::OneOf(_)
@@ -180,7 +180,7 @@ impl Answer {
     }
 
     /// Completes the only command for the answer, just before it is sent.
-    pub fn begin(
+    pub(crate) fn begin(
         &mut self,
         command: &mut Command,
         node: &dyn NodeInfo,
@@ -196,7 +196,7 @@ impl Answer {
     }
 
     /// Returns what to ask the store next, if its response isn't enough for the answer.
-    pub fn next_page(&mut self, response: &Response, shared: &Shared) -> Option<Command> {
+    pub(crate) fn next_page(&mut self, response: &Response, shared: &Shared) -> Option<Command> {
         match (&mut *self, response) {
             (Self::AllKeys(pattern, found, size), Response::Keys { keys, is_last }) => {
                 let (compared, last) = cut_page(keys, *is_last, Some(pattern), &mut 0);
@@ -255,7 +255,7 @@ impl Answer {
     }
 
     /// Writes the response to a call that hasn't failed.
-    pub fn write_reply(response: &Response, writer: &mut Writer) {
+    pub(crate) fn write_reply(response: &Response, writer: &mut Writer) {
         // If a client reuses a number of `ONCE` at another server, the response is that of its
         // earlier command, and can be a bare value.
         let is_resp = |bytes: &[u8]| bytes.ends_with(b"\r\n") && RESP_TYPES.contains(&bytes[0]);
@@ -268,7 +268,7 @@ impl Answer {
     }
 
     /// Writes the answer. `steps` counts the steps for matching the keys of a transaction.
-    pub fn write(
+    pub(crate) fn write(
         &self,
         responses: &[Response],
         writer: &mut Writer,

@@ -19,9 +19,9 @@ mod commands;
 mod exchange;
 mod item;
 mod packing;
-pub mod requirements;
-pub mod transaction;
-pub mod watched;
+pub(crate) mod requirements;
+pub(crate) mod transaction;
+pub(crate) mod watched;
 
 use crate::answer::{Answer, Built, Guarantee};
 use crate::mailbox::OnceId;
@@ -129,40 +129,40 @@ enum RequestKind {
 
 impl Batch {
     /// Returns whether there is nothing to answer.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
     /// Returns whether an item asks the store anything.
-    pub fn has_commands(&self) -> bool {
+    pub(crate) fn has_commands(&self) -> bool {
         !self.commands.is_empty()
     }
 
     /// Returns whether the store is doing a request.
-    pub fn is_waiting(&self) -> bool {
+    pub(crate) fn is_waiting(&self) -> bool {
         matches!(self.stage, Stage::Measuring(_) | Stage::Sent { .. })
     }
 
     /// Returns whether the first request has yet to begin.
-    pub fn is_collecting(&self) -> bool {
+    pub(crate) fn is_collecting(&self) -> bool {
         matches!(self.stage, Stage::Collecting)
     }
 
     /// Returns whether commands of this size can be added.
-    pub fn takes(&self, size: usize, shared: &Shared) -> bool {
+    pub(crate) fn takes(&self, size: usize, shared: &Shared) -> bool {
         self.is_empty() || self.once.is_none() && self.size + size <= shared.max_batch.get()
     }
 
     /// Returns whether a command that needs no store can run before the batch, and
     /// [wait](Self::add_known) in it.
-    pub fn takes_known(&self) -> bool {
+    pub(crate) fn takes_known(&self) -> bool {
         self.once.is_none() && !self.changes_connection && self.known < MAX_KNOWN
     }
 
     /// Adds a command, for which `build` appends the commands of the store. If its arguments are
     /// invalid, its answer is an error.
     #[inline]
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         arguments: Arguments<'_>,
         Requirements { is_write, sharing, extra }: Requirements,
@@ -199,7 +199,7 @@ impl Batch {
     }
 
     /// Adds a transaction. The store does it only if the watched keys still have these versions.
-    pub fn add_transaction(
+    pub(crate) fn add_transaction(
         &mut self,
         transaction: Transaction,
         versions: Vec<(Bytes, i64)>,
@@ -229,7 +229,7 @@ impl Batch {
     }
 
     /// Adds the answer to a command that needs no store.
-    pub fn add_known(&mut self, answer: Writer, shared: &Shared) {
+    pub(crate) fn add_known(&mut self, answer: Writer, shared: &Shared) {
         self.known += answer.output.len();
         self.input += answer.output.len();
         if let Some(Answers::One(Answer::Known(last))) =
@@ -268,7 +268,12 @@ impl Batch {
 
     /// Writes the answers up to the first item that still needs the store. Returns how many
     /// commands they are for.
-    pub fn answer(&mut self, writer: &mut Writer, watched: &mut Watched, shared: &Shared) -> usize {
+    pub(crate) fn answer(
+        &mut self,
+        writer: &mut Writer,
+        watched: &mut Watched,
+        shared: &Shared,
+    ) -> usize {
         if self.is_collecting() {
             self.commands.open_new();
         }
@@ -341,7 +346,7 @@ impl Batch {
     }
 
     /// Lets all commands that still need the store fail with an error.
-    pub fn refuse(&mut self, error: &'static str) {
+    pub(crate) fn refuse(&mut self, error: &'static str) {
         if self.is_waiting() {
             self.stage = Stage::Between { next: RequestKind::Packed };
         }

@@ -18,7 +18,7 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// What a connection is doing. It reports this whenever it has worked.
 #[derive(Clone, Copy, Default)]
-pub struct Activity {
+pub(crate) struct Activity {
     pub last_command: Option<LastCommand>,
     pub database: u8,
     /// How many commands it has sent since `MULTI`.
@@ -32,7 +32,7 @@ pub struct Activity {
 
 /// The latest command of a client. Each command copies this, so the names are thin references.
 #[derive(Clone, Copy)]
-pub struct LastCommand {
+pub(crate) struct LastCommand {
     pub name: &'static &'static str,
     pub subcommand: Option<&'static &'static str>,
     pub at: Instant,
@@ -40,7 +40,7 @@ pub struct LastCommand {
 
 /// What the server knows of a connection.
 #[derive(Default)]
-pub struct Client {
+pub(crate) struct Client {
     pub id: u64,
     /// The number by which the runtime knows it.
     pub number: usize,
@@ -71,7 +71,7 @@ impl Client {
     }
 
     /// Returns its line of `CLIENT LIST`.
-    pub fn describe(&self, time_of_day: Duration, now: Instant) -> String {
+    pub(crate) fn describe(&self, time_of_day: Duration, now: Instant) -> String {
         let Self { id, user, unsent, subscriptions, activity, .. } = self;
         let Activity { database, input, .. } = activity;
         let mut flags = String::new();
@@ -119,7 +119,7 @@ impl Client {
 /// The clients that a command is about. A client must meet all conditions. Servers send this to
 /// each other, without the names of the fields.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Selection {
+pub(crate) struct Selection {
     /// The id of the client that asks.
     pub asker: u64,
     pub skips_asker: bool,
@@ -159,10 +159,10 @@ impl Selection {
 
 /// The place of a connection in the table.
 #[derive(Clone, Copy)]
-pub struct Slot(usize);
+pub(crate) struct Slot(usize);
 
 #[derive(Default)]
-pub struct Clients {
+pub(crate) struct Clients {
     slots: Vec<Option<Client>>,
     free: Vec<Slot>,
     first_id: u64,
@@ -174,11 +174,11 @@ pub struct Clients {
 
 impl Clients {
     /// Sets the number of this server, from 0, before the first client connects.
-    pub fn set_server(&mut self, number: u16) {
+    pub(crate) fn set_server(&mut self, number: u16) {
         self.first_id = u64::from(number) * IDS_PER_SERVER;
     }
 
-    pub fn add(&mut self, time_of_day: Duration) -> Slot {
+    pub(crate) fn add(&mut self, time_of_day: Duration) -> Slot {
         self.total += 1;
         let id = self.first_id + self.total;
         let slot = self.free.pop().unwrap_or_else(|| {
@@ -189,13 +189,13 @@ impl Clients {
         slot
     }
 
-    pub fn remove(&mut self, slot: Slot) {
+    pub(crate) fn remove(&mut self, slot: Slot) {
         self.slots[slot.0] = None;
         self.free.push(slot);
     }
 
     /// Returns the selected clients. `asked_at` is that of the selection, by this server's clock.
-    pub fn select(&self, selection: &Selection, asked_at: Duration) -> Vec<Slot> {
+    pub(crate) fn select(&self, selection: &Selection, asked_at: Duration) -> Vec<Slot> {
         let mut slots = Vec::new();
         for (index, client) in self.slots.iter().enumerate() {
             let Some(client) = client else { continue };
@@ -206,17 +206,17 @@ impl Clients {
         slots
     }
 
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.slots.len() - self.free.len()
     }
 
     /// Returns the clients that have sent a command for keys.
-    pub fn users_of_store(&self) -> Vec<Slot> {
+    pub(crate) fn users_of_store(&self) -> Vec<Slot> {
         self.alive(|client| client.activity.has_used_store)
     }
 
     /// Returns the clients that wait for keys or messages.
-    pub fn listeners(&self) -> Vec<Slot> {
+    pub(crate) fn listeners(&self) -> Vec<Slot> {
         self.alive(|client| client.activity.is_blocked || client.is_subscribed())
     }
 
@@ -227,18 +227,18 @@ impl Clients {
     }
 
     /// Orders a connection to close, once its command under way is answered.
-    pub fn kill(&mut self, slot: Slot) {
+    pub(crate) fn kill(&mut self, slot: Slot) {
         if !mem::replace(&mut self[slot].is_killed, true) {
             self.woken.push(self[slot].number);
         }
     }
 
-    pub fn wake_all(&mut self) {
+    pub(crate) fn wake_all(&mut self) {
         self.woken.extend(self.slots.iter().flatten().map(|client| client.number));
     }
 
     /// Moves the numbers of the connections with new orders to the end of `connections`.
-    pub fn take_woken(&mut self, connections: &mut Vec<usize>) {
+    pub(crate) fn take_woken(&mut self, connections: &mut Vec<usize>) {
         connections.append(&mut self.woken);
     }
 }

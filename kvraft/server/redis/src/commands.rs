@@ -1,6 +1,6 @@
 //! The entries of the command table, each beside the functions that it names.
 
-pub mod arguments;
+pub(crate) mod arguments;
 #[cfg(feature = "types")]
 mod collections;
 mod expiry;
@@ -15,7 +15,7 @@ mod transactions;
 use crate::entry::Entry;
 
 /// Some commands, and the group in which `redis-cli` shows them.
-pub type Group = (&'static str, &'static [Entry]);
+pub(crate) type Group = (&'static str, &'static [Entry]);
 
 const CORE: &[Group] = &[
     ("string", strings::COMMANDS),
@@ -30,7 +30,7 @@ const CORE: &[Group] = &[
 ];
 
 /// All commands.
-pub const GROUPS: &[&[Group]] = &[
+pub(crate) const GROUPS: &[&[Group]] = &[
     CORE,
     #[cfg(feature = "types")]
     collections::GROUPS,

@@ -10,11 +10,11 @@
 //! | `words` | reads the arguments |
 //! | `reply` | writes the reply |
 
-pub mod db;
-pub mod host;
-pub mod interrupts;
-pub mod lookup;
-pub mod reply;
-pub mod waiting;
-pub mod watchdog;
-pub mod words;
+pub(crate) mod db;
+pub(crate) mod host;
+pub(crate) mod interrupts;
+pub(crate) mod lookup;
+pub(crate) mod reply;
+pub(crate) mod waiting;
+pub(crate) mod watchdog;
+pub(crate) mod words;

@@ -28,7 +28,7 @@ pub(crate) struct Engine {
 impl Engine {
     /// Runs and times slow work of a connection, such as compiling a script. The server sends no
     /// heartbeats meanwhile, so the connection must yield after [`MAX_SLOW_WORK`] in one turn.
-    pub fn timed<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub(crate) fn timed<T>(&self, work: impl FnOnce() -> T) -> T {
         let began = self.clock.now();
         let result = work();
         self.spent.set(self.spent.get() + self.clock.now().saturating_sub(began));
@@ -37,12 +37,12 @@ impl Engine {
     }
 
     /// Returns whether the latest command was so slow that other clients must have their turn.
-    pub fn take_must_yield(&self) -> bool {
+    pub(crate) fn take_must_yield(&self) -> bool {
         self.must_yield.take()
     }
 
     /// Notes that a turn of the event loop is over.
-    pub fn end_turn(&self) {
+    pub(crate) fn end_turn(&self) {
         self.spent.set(Duration::ZERO);
     }
 }

@@ -21,10 +21,10 @@ use kvraft_store::internal::calls::{Call, Mode};
 use labgob::Bytes;
 
 /// Answers a command without the store.
-pub type Local = fn(&mut Connection, Arguments<'_>, &dyn NodeInfo);
+pub(crate) type Local = fn(&mut Connection, Arguments<'_>, &dyn NodeInfo);
 
 /// Does what a command needs at the client's server, before its call leaves for the leader.
-pub type Prepare = fn(Arguments<'_>, &mut Call, &Shared, &Engine) -> Built;
+pub(crate) type Prepare = fn(Arguments<'_>, &mut Call, &Shared, &Engine) -> Built;
 
 /// Returns what a command waits for. `None` if it doesn't block, or if its arguments are invalid.
 type Waits = fn(&[Bytes]) -> Option<Wait>;
@@ -32,7 +32,7 @@ type Waits = fn(&[Bytes]) -> Option<Wait>;
 /// A command that clients can send.
 #[derive(Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
-pub struct Entry {
+pub(crate) struct Entry {
     /// Its name, in lower case.
     pub name: &'static str,
     /// Its place in the table, which sets this.
@@ -71,7 +71,7 @@ pub struct Entry {
 
 /// A second word that decides what a command does, such as `GET` in `CONFIG GET`.
 #[derive(Clone, Copy)]
-pub struct Subcommand {
+pub(crate) struct Subcommand {
     pub name: &'static str,
     pub arity: i64,
     /// Replaces the local form of the entry.
@@ -83,7 +83,7 @@ pub struct Subcommand {
 
 /// Which words of a command are keys, as `COMMAND` tells it.
 #[derive(Clone, Copy)]
-pub struct KeyPlaces {
+pub(crate) struct KeyPlaces {
     /// 0 if no keys stand at fixed places.
     pub first: i64,
     /// If it is negative, it counts from the end.
@@ -94,7 +94,7 @@ pub struct KeyPlaces {
 
 /// The keys of a command whose places depend on its other words.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Movable {
+pub(crate) enum Movable {
     None,
     /// The word at this place is the number of the keys that follow it.
     Counted(usize),
@@ -108,7 +108,7 @@ pub enum Movable {
 
 /// The form of a command that consists of the store's own commands. It works with groups.
 #[derive(Clone, Copy)]
-pub struct Plain {
+pub(crate) struct Plain {
     pub build: Build,
     pub extra: fn(Arguments<'_>) -> Extra,
     pub sharing: Sharing,
@@ -118,7 +118,7 @@ pub struct Plain {
 
 /// Where a command can run.
 #[derive(Clone, Copy)]
-pub enum Route {
+pub(crate) enum Route {
     /// The connection answers it.
     Local,
     /// The connection passes it to the server's hub.
@@ -144,7 +144,7 @@ pub enum Route {
 
 /// What a server knows of the script that a command is about.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum ScriptKind {
+pub(crate) enum ScriptKind {
     /// It is a lock script, or the command needs no script.
     WithoutLua,
     Lua,
@@ -154,7 +154,7 @@ pub enum ScriptKind {
 
 /// What happens to a command after `MULTI`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum InMulti {
+pub(crate) enum InMulti {
     /// It waits for `EXEC`.
     Queued,
     /// It runs at once.
@@ -169,7 +169,7 @@ pub enum InMulti {
 
 /// Why the words of a command don't fit its entry.
 #[derive(Clone, Copy)]
-pub enum Mismatch {
+pub(crate) enum Mismatch {
     Arity,
     UnknownSubcommand,
     ArityOfSubcommand,
@@ -202,12 +202,17 @@ const fn new(name: &'static str, arity: i64, summary: &'static str, route: Route
 }
 
 /// Describes a command that the connection answers.
-pub const fn local(name: &'static str, arity: i64, summary: &'static str, run: Local) -> Entry {
+pub(crate) const fn local(
+    name: &'static str,
+    arity: i64,
+    summary: &'static str,
+    run: Local,
+) -> Entry {
     Entry { arity, local: Some(run), ..container(name, summary, &[]) }
 }
 
 /// Describes a command that has nothing but subcommands, which the connection answers.
-pub const fn container(
+pub(crate) const fn container(
     name: &'static str,
     summary: &'static str,
     subcommands: &'static [Subcommand],
@@ -220,7 +225,7 @@ pub const fn container(
 }
 
 /// Describes a command of the store that reads the key after its name.
-pub const fn plain_read(
+pub(crate) const fn plain_read(
     name: &'static str,
     arity: i64,
     summary: &'static str,
@@ -232,7 +237,7 @@ pub const fn plain_read(
 }
 
 /// Describes a command of the store that may change the key after its name.
-pub const fn plain_write(
+pub(crate) const fn plain_write(
     name: &'static str,
     arity: i64,
     summary: &'static str,
@@ -242,156 +247,166 @@ pub const fn plain_write(
 }
 
 /// Describes a command of the leader that reads the key after its name.
-pub const fn read(name: &'static str, arity: i64, summary: &'static str, run: OnDraft) -> Entry {
+pub(crate) const fn read(
+    name: &'static str,
+    arity: i64,
+    summary: &'static str,
+    run: OnDraft,
+) -> Entry {
     new(name, arity, summary, Route::Leader).on_draft(run)
 }
 
 /// Describes a command of the leader that may change the key after its name.
-pub const fn write(name: &'static str, arity: i64, summary: &'static str, run: OnDraft) -> Entry {
+pub(crate) const fn write(
+    name: &'static str,
+    arity: i64,
+    summary: &'static str,
+    run: OnDraft,
+) -> Entry {
     Entry { mode: Mode::Write, right: Right::Write, ..read(name, arity, summary, run) }
 }
 
 /// Describes a subcommand that its entry's own function handles.
-pub const fn subcommand(name: &'static str, arity: i64) -> Subcommand {
+pub(crate) const fn subcommand(name: &'static str, arity: i64) -> Subcommand {
     Subcommand { name, arity, local: None, right: Right::None, works_in_multi: true }
 }
 
 /// Describes a subcommand that the connection answers.
-pub const fn local_subcommand(name: &'static str, arity: i64, run: Local) -> Subcommand {
+pub(crate) const fn local_subcommand(name: &'static str, arity: i64, run: Local) -> Subcommand {
     Subcommand { local: Some(run), ..subcommand(name, arity) }
 }
 
 impl Subcommand {
     /// Says that it changes the server, which a transaction that aborts couldn't undo.
-    pub const fn not_in_multi(self) -> Self {
+    pub(crate) const fn not_in_multi(self) -> Self {
         Self { works_in_multi: false, ..self }
     }
 
-    pub const fn needs(self, right: Right) -> Self {
+    pub(crate) const fn needs(self, right: Right) -> Self {
         Self { right, ..self }
     }
 }
 
 /// These change one column of an entry.
 impl Entry {
-    pub const fn with(self, subcommands: &'static [Subcommand]) -> Self {
+    pub(crate) const fn with(self, subcommands: &'static [Subcommand]) -> Self {
         Self { subcommands, ..self }
     }
 
-    pub const fn keys(self, first: i64, last: i64) -> Self {
+    pub(crate) const fn keys(self, first: i64, last: i64) -> Self {
         Self { keys: KeyPlaces { first, last, ..self.keys }, ..self }
     }
 
     /// Says that keys and values alternate.
-    pub const fn key_pairs(self) -> Self {
+    pub(crate) const fn key_pairs(self) -> Self {
         Self { keys: KeyPlaces { first: 1, last: -1, step: 2, ..self.keys }, ..self }
     }
 
     /// Says that no keys stand at fixed places.
-    pub const fn no_keys(self) -> Self {
+    pub(crate) const fn no_keys(self) -> Self {
         Self { keys: KeyPlaces { first: 0, last: 0, step: 0, ..self.keys }, ..self }
     }
 
-    pub const fn movable_keys(self, movable: Movable) -> Self {
+    pub(crate) const fn movable_keys(self, movable: Movable) -> Self {
         Self { keys: KeyPlaces { movable, ..self.keys }, ..self }
     }
 
     /// Says that the word at this place counts the keys, and that there are no others.
-    pub const fn counted_keys(self, place: usize) -> Self {
+    pub(crate) const fn counted_keys(self, place: usize) -> Self {
         self.no_keys().movable_keys(Movable::Counted(place))
     }
 
     /// Says that a read may see keys that it doesn't name.
-    pub const fn any_key(self) -> Self {
+    pub(crate) const fn any_key(self) -> Self {
         Self { mode: Mode::ReadAnyKey, ..self }
     }
 
-    pub const fn group(self, group: &'static str) -> Self {
+    pub(crate) const fn group(self, group: &'static str) -> Self {
         Self { group, ..self }
     }
 
-    pub const fn route(self, route: Route) -> Self {
+    pub(crate) const fn route(self, route: Route) -> Self {
         Self { route, ..self }
     }
 
-    pub const fn on_draft(self, run: OnDraft) -> Self {
+    pub(crate) const fn on_draft(self, run: OnDraft) -> Self {
         Self { on_draft: Some(run), ..self }
     }
 
-    pub const fn prepare(self, prepare: Prepare) -> Self {
+    pub(crate) const fn prepare(self, prepare: Prepare) -> Self {
         Self { prepare: Some(prepare), ..self }
     }
 
-    pub const fn waits(self, waits: Waits) -> Self {
+    pub(crate) const fn waits(self, waits: Waits) -> Self {
         Self { waits: Some(waits), ..self }
     }
 
-    pub const fn extra(self, extra: fn(Arguments<'_>) -> Extra) -> Self {
+    pub(crate) const fn extra(self, extra: fn(Arguments<'_>) -> Extra) -> Self {
         Self { plain: Some(Plain { extra, ..*self.plain_form() }), ..self }
     }
 
-    pub const fn sharing(self, sharing: Sharing) -> Self {
+    pub(crate) const fn sharing(self, sharing: Sharing) -> Self {
         Self { plain: Some(Plain { sharing, ..*self.plain_form() }), ..self }
     }
 
-    pub const fn not_plain_in_multi(self) -> Self {
+    pub(crate) const fn not_plain_in_multi(self) -> Self {
         Self { plain: Some(Plain { works_in_multi: false, ..*self.plain_form() }), ..self }
     }
 
-    pub const fn in_multi(self, in_multi: InMulti) -> Self {
+    pub(crate) const fn in_multi(self, in_multi: InMulti) -> Self {
         Self { in_multi, ..self }
     }
 
-    pub const fn many_writes_if(self, has_many_writes: fn(&Shared) -> bool) -> Self {
+    pub(crate) const fn many_writes_if(self, has_many_writes: fn(&Shared) -> bool) -> Self {
         Self { has_many_writes, ..self }
     }
 
-    pub const fn not_in_scripts(self) -> Self {
+    pub(crate) const fn not_in_scripts(self) -> Self {
         Self { is_allowed_in_scripts: false, ..self }
     }
 
     /// Gives a local command a form that scripts can call.
-    pub const fn in_scripts(self, run: OnDraft) -> Self {
+    pub(crate) const fn in_scripts(self, run: OnDraft) -> Self {
         Self { is_allowed_in_scripts: true, ..self.on_draft(run) }
     }
 
-    pub const fn needs(self, right: Right) -> Self {
+    pub(crate) const fn needs(self, right: Right) -> Self {
         Self { right, ..self }
     }
 
-    pub const fn early(self) -> Self {
+    pub(crate) const fn early(self) -> Self {
         Self { may_run_early: true, ..self }
     }
 
-    pub const fn for_links(self) -> Self {
+    pub(crate) const fn for_links(self) -> Self {
         Self { begins_links: true, ..self }
     }
 
-    pub const fn changing_scripts(self) -> Self {
+    pub(crate) const fn changing_scripts(self) -> Self {
         Self { changes_scripts: true, ..self }
     }
 }
 
 impl Entry {
     /// Returns the plain form. Panics if there is none.
-    pub const fn plain_form(&self) -> &Plain {
+    pub(crate) const fn plain_form(&self) -> &Plain {
         self.plain.as_ref().expect("the command has a plain form")
     }
 
-    pub fn is_write(&self) -> bool {
+    pub(crate) fn is_write(&self) -> bool {
         !self.mode.is_read()
     }
 
     /// Returns whether a split database has the command, at least for some arguments.
     #[inline]
-    pub fn works_when_split(&self) -> bool {
+    pub(crate) fn works_when_split(&self) -> bool {
         !matches!(self.route, Route::Hub | Route::Leader | Route::Internal)
     }
 
     /// Checks a command with `words` words, of which `second` follows the name. Returns its
     /// subcommand, if it has one.
     #[inline]
-    pub fn check(
+    pub(crate) fn check(
         &self,
         second: Option<&[u8]>,
         words: usize,
@@ -409,7 +424,7 @@ impl Entry {
 
     /// Returns the error for a command that [`check`](Self::check) has refused.
     #[cold]
-    pub fn explain(&self, mismatch: Mismatch, second: Option<&[u8]>) -> String {
+    pub(crate) fn explain(&self, mismatch: Mismatch, second: Option<&[u8]>) -> String {
         let second = second.unwrap_or_default();
         match mismatch {
             Mismatch::Arity => wrong_arity(self.name.as_bytes()),

@@ -43,10 +43,10 @@ struct Failures {
 
 /// The hash of a name and a password.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Guess([u8; 8]);
+pub(crate) struct Guess([u8; 8]);
 
 impl Guess {
-    pub fn of((name, password): Login<'_>) -> Self {
+    pub(crate) fn of((name, password): Login<'_>) -> Self {
         let mut hash = sha1_smol::Sha1::from(name.map_or(usize::MAX, <[u8]>::len).to_le_bytes());
         hash.update(name.unwrap_or_default());
         hash.update(password);
@@ -55,7 +55,7 @@ impl Guess {
 }
 
 #[derive(Default)]
-pub struct FailedLogins {
+pub(crate) struct FailedLogins {
     by_origin: BTreeMap<Origin, Failures>,
     pub total: u64,
     /// When the latest line was logged, and the total at that time.
@@ -79,14 +79,14 @@ impl FailedLogins {
     }
 
     /// Returns when a login from an address may be checked, unless that is now.
-    pub fn delayed_until(&self, address: Option<IpAddr>, now: Instant) -> Option<Instant> {
+    pub(crate) fn delayed_until(&self, address: Option<IpAddr>, now: Instant) -> Option<Instant> {
         let failures = self.by_origin.get(&self.origin(address))?;
         let until = failures.last + PAUSE;
         (failures.count > FREE_FAILURES && now < until).then_some(until)
     }
 
     /// Lets a connection be [woken](Self::take_woken) at this time, or earlier.
-    pub fn wait(&mut self, connection: usize, until: Instant) {
+    pub(crate) fn wait(&mut self, connection: usize, until: Instant) {
         if self.waiting_set.insert(connection) {
             self.waiting.push(connection);
         }
@@ -95,7 +95,13 @@ impl FailedLogins {
 
     /// Counts a failure. `user` is the name that the client has sent, if such a user exists. Any
     /// other name may be a password in the wrong place, so it must stay out of the log.
-    pub fn add(&mut self, address: Option<IpAddr>, user: Option<&str>, guess: Guess, now: Instant) {
+    pub(crate) fn add(
+        &mut self,
+        address: Option<IpAddr>,
+        user: Option<&str>,
+        guess: Guess,
+        now: Instant,
+    ) {
         self.total += 1;
         if self.logged.is_none_or(|(at, _)| now >= at + LOG_INTERVAL) {
             self.by_origin.retain(|_, failures| now < failures.last + MEMORY);
@@ -127,12 +133,12 @@ impl FailedLogins {
     }
 
     #[inline]
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.wake_at
     }
 
     /// Appends the connections that may try again. Those that must still wait say so again.
-    pub fn take_woken(&mut self, now: Instant, connections: &mut Vec<usize>) {
+    pub(crate) fn take_woken(&mut self, now: Instant, connections: &mut Vec<usize>) {
         if self.wake_at.take_if(|at| *at <= now).is_some() {
             connections.append(&mut self.waiting);
             self.waiting_set.clear();

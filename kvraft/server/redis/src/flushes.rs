@@ -9,22 +9,22 @@ use kvraft_store::internal::calls::Call;
 
 const MARK: &[u8] = b" no-flush";
 
-pub fn is_flush(command: &[u8]) -> bool {
+pub(crate) fn is_flush(command: &[u8]) -> bool {
     command.eq_ignore_ascii_case(b"flushdb") || command.eq_ignore_ascii_case(b"flushall")
 }
 
 /// Marks a call of `EVAL` or `EVALSHA`.
-pub fn forbid(call: &mut Call) {
+pub(crate) fn forbid(call: &mut Call) {
     call.words[2] = [&call.words[2], MARK].concat().into();
 }
 
 /// Splits the third word of a call into the number of keys, and whether the script may flush.
-pub fn split_mark(word: &[u8]) -> (&[u8], bool) {
+pub(crate) fn split_mark(word: &[u8]) -> (&[u8], bool) {
     word.strip_suffix(MARK).map_or((word, true), |count| (count, false))
 }
 
 /// The flushes of one run of a script.
-pub struct ScriptFlushes<'a> {
+pub(crate) struct ScriptFlushes<'a> {
     /// The hash of the script.
     pub script: &'a [u8],
     pub are_allowed: bool,
@@ -35,7 +35,7 @@ pub struct ScriptFlushes<'a> {
 impl ScriptFlushes<'_> {
     /// Refuses or logs a command of the script, if it is a flush.
     #[inline]
-    pub fn check(&mut self, command: &[u8], database: u8) -> Done {
+    pub(crate) fn check(&mut self, command: &[u8], database: u8) -> Done {
         if !is_flush(command) {
             return Ok(());
         }

@@ -32,13 +32,13 @@ mod channels;
 mod dry_run;
 mod feeds;
 mod operations;
-pub mod queries;
-pub mod script_kills;
+pub(crate) mod queries;
+pub(crate) mod script_kills;
 mod sentinel;
 mod shares;
-pub mod subscribers;
+pub(crate) mod subscribers;
 mod visits;
-pub mod waiters;
+pub(crate) mod waiters;
 
 pub use operations::Router;
 
@@ -70,7 +70,7 @@ use waiters::{Blocking, Waiters};
 
 /// The waiters and subscribers of one server.
 #[derive(Default)]
-pub struct Hub {
+pub(crate) struct Hub {
     waiters: Waiters,
     audience: Audience,
     archive: Archive,
@@ -85,7 +85,7 @@ pub struct Hub {
 
 /// What the hub needs of its server, beside the replica.
 #[derive(Clone, Copy)]
-pub struct Environment<'a> {
+pub(crate) struct Environment<'a> {
     pub shared: &'a Shared,
     pub clock: &'a Clock,
     pub lookup: &'a dyn Lookup,
@@ -95,7 +95,7 @@ pub struct Environment<'a> {
 
 /// All subscribers of a server.
 #[derive(Default)]
-pub struct Audience {
+pub(crate) struct Audience {
     /// Follows the server's own log. With groups, only the clients of Sentinel subscribe here.
     own: Channels,
     /// By database.
@@ -122,7 +122,7 @@ impl Receivers for RefCell<Hub> {
 }
 
 impl Audience {
-    pub fn subscribers(&self) -> impl Iterator<Item = &Subscribers> {
+    pub(crate) fn subscribers(&self) -> impl Iterator<Item = &Subscribers> {
         self.all().map(|it| &it.subscribers)
     }
 
@@ -149,13 +149,13 @@ impl Audience {
 // For the connections.
 impl Hub {
     /// Blocks a client until its command has a reply, or times out.
-    pub fn wait(&mut self, client: SharedMailbox, command: Blocking) {
+    pub(crate) fn wait(&mut self, client: SharedMailbox, command: Blocking) {
         self.is_used = true;
         self.waiters.add(client, command);
     }
 
     /// Takes a command that subscribes or unsubscribes. It takes effect after the next catch-up.
-    pub fn change_subscriptions(&mut self, client: SharedMailbox, command: Copied) {
+    pub(crate) fn change_subscriptions(&mut self, client: SharedMailbox, command: Copied) {
         self.is_used = true;
         let feed = client.borrow().feed;
         let catch_ups = &mut self.audience.channels(feed).catch_ups;
@@ -165,7 +165,7 @@ impl Hub {
     /// Blocks a client until the servers have answered a question: those that follow a feed, or
     /// those of this cluster. With groups, a question about clients goes to all servers. No other
     /// query in the store may have this `id`.
-    pub fn query(
+    pub(crate) fn query(
         &mut self,
         client: SharedMailbox,
         (feed, id): (Option<u8>, u64),
@@ -181,7 +181,7 @@ impl Hub {
     }
 
     /// Ends the wait and the subscriptions of a client, and closes its mailbox.
-    pub fn leave(&mut self, client: &SharedMailbox) {
+    pub(crate) fn leave(&mut self, client: &SharedMailbox) {
         let mut mailbox = client.borrow_mut();
         mailbox.is_closed = true;
         if let Some(Blocker::Waiter(id)) = mailbox.blocked_by {
@@ -193,7 +193,7 @@ impl Hub {
         self.audience.channels(mailbox.feed).subscribers.leave(&mut mailbox);
     }
 
-    pub fn audience(&self) -> &Audience {
+    pub(crate) fn audience(&self) -> &Audience {
         &self.audience
     }
 }
@@ -203,39 +203,39 @@ impl Hub {
     /// Returns whether a client or a message has ever needed the hub. Until then, the driver skips
     /// it, so that it costs a store of strings nothing.
     #[inline]
-    pub fn is_used(&self) -> bool {
+    pub(crate) fn is_used(&self) -> bool {
         self.is_used
     }
 
     #[inline]
-    pub fn has_waiters(&self) -> bool {
+    pub(crate) fn has_waiters(&self) -> bool {
         !self.waiters.is_empty()
     }
 
     /// Returns how many clients have found nothing, and wait.
-    pub fn blocked_clients(&self) -> usize {
+    pub(crate) fn blocked_clients(&self) -> usize {
         self.waiters.blocked()
     }
 
     /// Returns how many clients wait or are subscribed in database 0.
-    pub fn clients_in_database_0(&self) -> usize {
+    pub(crate) fn clients_in_database_0(&self) -> usize {
         self.waiters.count_in(0) + self.audience.own.subscribers.count_in(0)
     }
 
     /// Returns whether the server can end without losing an element.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         !self.waiters.is_trying() && self.operations.count(OperationKind::PutBack) == 0
     }
 
     /// Sends the leader a command without arguments, whose reply isn't needed.
-    pub fn tell_leader(&mut self, name: &str) {
+    pub(crate) fn tell_leader(&mut self, name: &str) {
         self.is_used = true;
         self.operations.add(OperationKind::Notice, None, call(vec![name.into()], Mode::Read), None);
     }
 
     /// Notes that the store has groups. Channels belong to their databases from then on.
     #[inline]
-    pub fn use_groups(&mut self) {
+    pub(crate) fn use_groups(&mut self) {
         if !self.audience.has_groups {
             self.audience.has_groups = true;
             self.audience.own.drop_messages("the store has got groups", &mut self.notifier);
@@ -245,19 +245,19 @@ impl Hub {
     }
 
     /// Lets no waiter take another element.
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.is_stopping = true;
     }
 
     /// Moves the numbers of the connections with new mail to the end of `clients`.
     #[inline]
-    pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
+    pub(crate) fn take_woken(&mut self, clients: &mut Vec<usize>) {
         self.notifier.take_woken(clients);
     }
 
     /// Notes that the runtime has taken the output of all clients.
     #[inline]
-    pub fn on_output(&mut self) {
+    pub(crate) fn on_output(&mut self) {
         for channels in self.audience.all_mut() {
             channels.backlog.begin_turn();
         }
@@ -267,7 +267,7 @@ impl Hub {
     ///
     /// `last_at_start` is the last entry that the log had when the server started. A `CLIENT KILL`
     /// up to there may have its reply already, and must not hit this server's new clients.
-    pub fn on_notifications(
+    pub(crate) fn on_notifications(
         &mut self,
         notifications: Notifications,
         last_at_start: Index,
@@ -299,7 +299,7 @@ impl Hub {
     }
 
     /// Takes a visit of a server, whose answer goes to the [`Router`].
-    pub fn on_visit(
+    pub(crate) fn on_visit(
         &mut self,
         visit: u64,
         database: u8,
@@ -330,7 +330,7 @@ impl Hub {
     }
 
     /// Takes the result of one of the hub's own operations. Returns any other result.
-    pub fn on_finished(
+    pub(crate) fn on_finished(
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
@@ -378,7 +378,7 @@ impl Hub {
     }
 
     /// Returns when to call [`advance`](Self::advance) at the latest.
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         let of_channels = self.audience.all().filter_map(Channels::next_wakeup);
         let others = [
             self.waiters.next_deadline(),

@@ -1,22 +1,22 @@
 //! The names of the commands that only servers send, to the leader.
 
 /// The command with which a server asks whether a poll changes anything: see `driver/polls.rs`.
-pub const PROBE: &str = "probe-write";
+pub(crate) const PROBE: &str = "probe-write";
 
 /// The command with which a server asks whether there are further databases: see
 /// `connection/databases.rs`.
-pub const HAS_DATABASES: &str = "has-databases";
+pub(crate) const HAS_DATABASES: &str = "has-databases";
 
 /// The command with which a server asks for the deadlines of keys before it pops from them: see
 /// `commands/put_back.rs`.
-pub const DEADLINES: &str = "deadlines";
+pub(crate) const DEADLINES: &str = "deadlines";
 
 /// The command that undoes a pop from a key with a deadline.
-pub const PUT_BACK: &str = "put-back";
+pub(crate) const PUT_BACK: &str = "put-back";
 
 /// The command with which a server tells the leader that it sends clients there: see
 /// `driver/failover.rs`.
-pub const NAMED_MASTER: &str = "named-master";
+pub(crate) const NAMED_MASTER: &str = "named-master";
 
 /// The command that replaces it in version 0.6.0: see `sentinel/choice.rs`.
-pub const CHOOSE_MASTER: &str = "choose-master";
+pub(crate) const CHOOSE_MASTER: &str = "choose-master";

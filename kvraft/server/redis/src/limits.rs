@@ -103,7 +103,7 @@ impl Limits {
 
 /// What a command, a script or a transaction has exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Limit {
+pub(crate) enum Limit {
     Time,
     Effects,
     Reply,

@@ -200,7 +200,7 @@ fn added_time(text: &[u8]) -> Result<Duration, &'static str> {
 
 impl Reply {
     /// Writes the answer. There is a response to each command, and none has failed.
-    pub fn write(&self, responses: &[Response], writer: &mut Writer) {
+    pub(crate) fn write(&self, responses: &[Response], writer: &mut Writer) {
         let (mut outcome, mut numbers) = (None, Vec::new());
         for (response, (lock, case)) in responses.iter().zip(self.outcomes.cases.iter().cycle()) {
             let Condition::Met(parts) = Condition::of(response) else { continue };

@@ -22,7 +22,7 @@ mod tests;
 
 use self::machine::{Machine, Request};
 use crate::scripts::cache::{MAX_SCRIPTS, Name};
-pub use interface::{Commands, Stop};
+pub(crate) use interface::{Commands, Stop};
 use labgob::Bytes;
 use mlua::RegistryKey;
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ pub(crate) struct Interpreter {
 
 impl Interpreter {
     /// Compiles a script, unless it is compiled already. Fails with the text of Redis's error.
-    pub fn compile(&mut self, name: Name, text: &[u8]) -> Result<(), String> {
+    pub(crate) fn compile(&mut self, name: Name, text: &[u8]) -> Result<(), String> {
         // This bounds the memory of compiled functions, and of the garbage from earlier runs.
         if self.machine.as_ref().is_some_and(|machine| !machine.make_room()) {
             self.reset();
@@ -68,14 +68,14 @@ impl Interpreter {
     }
 
     /// Replaces the Lua state, and forgets all scripts. Must be called after a panic.
-    pub fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.machine = None;
         self.compiled.clear();
     }
 
     /// Runs a script, and appends its reply or error. Panics unless it is the script that was
     /// [compiled](Self::compile) last, since compiling can replace the Lua state.
-    pub fn run(
+    pub(crate) fn run(
         &mut self,
         name: Name,
         keys: &[Bytes],

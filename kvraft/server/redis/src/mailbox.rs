@@ -35,7 +35,7 @@ pub(crate) enum TopicKind {
 }
 
 impl TopicKind {
-    pub const ALL: [Self; 3] = [Self::Channel, Self::ShardChannel, Self::Pattern];
+    pub(crate) const ALL: [Self; 3] = [Self::Channel, Self::ShardChannel, Self::Pattern];
 }
 
 /// One value for each [`TopicKind`].
@@ -87,7 +87,7 @@ impl SubscriptionCommand {
     ];
 
     /// Returns the command with this name, in upper or lower case.
-    pub fn find(name: &[u8]) -> Option<Self> {
+    pub(crate) fn find(name: &[u8]) -> Option<Self> {
         Self::ALL.iter().find(|it| name.eq_ignore_ascii_case(it.name.as_bytes())).copied()
     }
 }
@@ -130,7 +130,7 @@ pub(crate) struct Mailbox {
 }
 
 impl Mailbox {
-    pub fn is_subscribed(&self) -> bool {
+    pub(crate) fn is_subscribed(&self) -> bool {
         TopicKind::ALL.iter().any(|&kind| !self.subscriptions[kind].is_empty())
     }
 
@@ -138,7 +138,7 @@ impl Mailbox {
     ///
     /// The hub confirms changes of subscriptions in order, so they can follow each other and share
     /// one catch-up. The connection itself may answer any other command, which would overtake them.
-    pub fn holds_back<E>(&self, next: &Result<Parsed<'_>, E>) -> bool {
+    pub(crate) fn holds_back<E>(&self, next: &Result<Parsed<'_>, E>) -> bool {
         let changes_subscriptions = match next {
             // Without a name after it, the command may be invalid. Its error must not overtake.
             Ok(Parsed::Command(words)) if words.len() > 1 => {
@@ -162,7 +162,7 @@ pub(crate) struct Notifier {
 
 impl Notifier {
     /// Changes the mailbox of a client, unless it is closed.
-    pub fn send(&mut self, client: &SharedMailbox, write: impl FnOnce(&mut Mailbox)) {
+    pub(crate) fn send(&mut self, client: &SharedMailbox, write: impl FnOnce(&mut Mailbox)) {
         let mut mailbox = client.borrow_mut();
         if mailbox.is_closed {
             return;
@@ -175,7 +175,7 @@ impl Notifier {
     }
 
     /// Answers the command that blocks a client.
-    pub fn answer(&mut self, client: &SharedMailbox, write: impl FnOnce(&mut Writer)) {
+    pub(crate) fn answer(&mut self, client: &SharedMailbox, write: impl FnOnce(&mut Writer)) {
         self.send(client, |mailbox| {
             mailbox.pending = 0;
             mailbox.blocked_by = None;
@@ -184,13 +184,13 @@ impl Notifier {
     }
 
     /// Closes a connection. It sends no error, because libraries reconnect only if it breaks.
-    pub fn disconnect(&mut self, client: &SharedMailbox) {
+    pub(crate) fn disconnect(&mut self, client: &SharedMailbox) {
         self.send(client, |mailbox| mailbox.is_closed = true);
     }
 
     /// Moves the numbers of the connections with new mail to the end of `clients`.
     #[inline]
-    pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
+    pub(crate) fn take_woken(&mut self, clients: &mut Vec<usize>) {
         if !self.woken.is_empty() {
             clients.append(&mut self.woken);
         }

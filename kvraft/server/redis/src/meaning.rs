@@ -7,7 +7,7 @@ use std::slice;
 
 /// The response to a call or a transaction that hasn't run, because the leader lacks the text of a
 /// script. Neither gets this response otherwise.
-pub const NEEDS_SCRIPT: Response = Response::Stored;
+pub(crate) const NEEDS_SCRIPT: Response = Response::Stored;
 
 /// Returns whether no group has answered a command. It may have been done, although the response is
 /// a failure.
@@ -25,7 +25,7 @@ pub(crate) enum Condition<'a> {
 }
 
 impl<'a> Condition<'a> {
-    pub fn of(response: &'a Response) -> Self {
+    pub(crate) fn of(response: &'a Response) -> Self {
         match response {
             Response::Value(None) => Self::NotMet,
             Response::All(responses) => Self::Met(responses),

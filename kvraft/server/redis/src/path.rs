@@ -8,7 +8,7 @@ use std::cell::RefCell;
 
 /// Where a command runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Path {
+pub(crate) enum Path {
     /// The connection runs its local form.
     Local,
     /// Each replica applies its plain form.
@@ -21,7 +21,7 @@ pub enum Path {
 
 /// The path of a command, and what that means for a later `kvraft join`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Choice {
+pub(crate) struct Choice {
     pub path: Path,
     /// Whether a database that groups have split would refuse the command.
     pub needs_whole_database: bool,
@@ -30,7 +30,7 @@ pub struct Choice {
 /// What the path depends on, beside the command.
 #[derive(Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "these facts are independent")]
-pub struct Situation<'a> {
+pub(crate) struct Situation<'a> {
     /// Whether the leader's path is open: the server has a driver, and the database is whole.
     pub has_leader_path: bool,
     /// Whether only other servers have that path, because this program lacks the feature `types`.
@@ -56,7 +56,7 @@ pub struct Situation<'a> {
 /// Only the leader knows whether a collection can come before a command in the log. So in this
 /// case, it gets both forms.
 #[inline]
-pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>) -> Choice {
+pub(crate) fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>) -> Choice {
     let anywhere = |path| Choice { path, needs_whole_database: false };
     let if_whole = |path| Choice { path, needs_whole_database: true };
     let makes_offers = situation.lacks_types

@@ -18,10 +18,10 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The quotas of a server's databases.
 #[derive(Default)]
-pub struct Quotas(OnceCell<Vec<Quota>>);
+pub(crate) struct Quotas(OnceCell<Vec<Quota>>);
 
 /// The limit of a database, and what this server has done for it as the leader.
-pub struct Quota {
+pub(crate) struct Quota {
     pub limit: DatabaseLimit,
     pub evicted_keys: Cell<u64>,
     pub refusals: Cell<u64>,
@@ -30,7 +30,7 @@ pub struct Quota {
 
 /// The latest writes on a draft, which are done wholly or not at all.
 #[derive(Clone, Copy)]
-pub struct Writes {
+pub(crate) struct Writes {
     pub first_effect: usize,
     /// The size of the database before them.
     pub size_before: usize,
@@ -39,7 +39,7 @@ pub struct Writes {
 }
 
 impl Quotas {
-    pub fn set(&self, limits: &[DatabaseLimit]) {
+    pub(crate) fn set(&self, limits: &[DatabaseLimit]) {
         let new = |&limit| Quota {
             limit,
             evicted_keys: Cell::new(0),
@@ -51,12 +51,12 @@ impl Quotas {
     }
 
     #[inline]
-    pub fn get(&self, database: u8) -> Option<&Quota> {
+    pub(crate) fn get(&self, database: u8) -> Option<&Quota> {
         self.0.get()?.iter().find(|it| it.limit.database == database)
     }
 
     #[inline]
-    pub fn evicted_keys(&self) -> u64 {
+    pub(crate) fn evicted_keys(&self) -> u64 {
         self.0.get().into_iter().flatten().map(|it| it.evicted_keys.get()).sum()
     }
 }
@@ -64,7 +64,7 @@ impl Quotas {
 impl Quota {
     /// Evicts keys to make room for writes, and returns the size of these effects. Fails if the
     /// writes wouldn't fit even then. The caller must undo all effects since their first one.
-    pub fn make_room(
+    pub(crate) fn make_room(
         &self,
         draft: &mut Draft<'_>,
         writes: Writes,
@@ -98,7 +98,7 @@ impl Quota {
     }
 
     /// Returns the size that the database may have after a command that takes a job.
-    pub fn limit_for_workers(&self) -> usize {
+    pub(crate) fn limit_for_workers(&self) -> usize {
         self.limit.bytes.saturating_add(self.limit.bytes / WORKER_MARGIN)
     }
 
@@ -117,7 +117,7 @@ impl Quota {
 
     /// Returns the error for a refused write. The leader's response doesn't name the limit, and
     /// programs know a full store by the first words.
-    pub fn refusal(&self) -> String {
+    pub(crate) fn refusal(&self) -> String {
         let DatabaseLimit { database, bytes, policy } = self.limit;
         format!(
             "OOM command not allowed: the store has reached --max-data, or database {database} \

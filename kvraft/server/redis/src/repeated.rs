@@ -28,7 +28,7 @@ const NULL_ARRAYS: &[&str] = &[
 ];
 
 /// A value, or the beginning of an array, a set or a map.
-pub struct Token<'a> {
+pub(crate) struct Token<'a> {
     bytes: &'a [u8],
     pub kind: u8,
     /// Its string, or else the rest of its line.
@@ -37,7 +37,7 @@ pub struct Token<'a> {
     length: Option<usize>,
 }
 
-pub fn tokens(mut rest: &[u8]) -> impl Iterator<Item = Token<'_>> {
+pub(crate) fn tokens(mut rest: &[u8]) -> impl Iterator<Item = Token<'_>> {
     std::iter::from_fn(move || {
         let mut end = rest.windows(2).position(|it| it == b"\r\n")?;
         let (&kind, mut text) = rest[..end].split_first()?;
@@ -63,13 +63,13 @@ impl Token<'_> {
 
 /// Does what [`translate`] does, for the store's commands of one write.
 #[inline(never)]
-pub fn translate_for(commands: &[Command], writer: &mut Writer, start: usize) {
+pub(crate) fn translate_for(commands: &[Command], writer: &mut Writer, start: usize) {
     let words = if let [Command::Call(call)] = commands { &call.words[..] } else { &[] };
     translate(words, writer, start);
 }
 
 /// Rewrites the output from `start` on, which is the reply to a call with these words.
-pub fn translate(words: &[Bytes], writer: &mut Writer, start: usize) {
+pub(crate) fn translate(words: &[Bytes], writer: &mut Writer, start: usize) {
     if !tokens(&writer.output[start..]).any(|it| it.is_foreign(writer)) {
         return;
     }

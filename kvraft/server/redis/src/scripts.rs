@@ -1,4 +1,4 @@
 //! The scripts that a server knows.
 
-pub mod cache;
-pub mod lock_table;
+pub(crate) mod cache;
+pub(crate) mod lock_table;

@@ -6,8 +6,8 @@
 mod choice;
 mod replies;
 
-pub use choice::{Choice, Report};
-pub use replies::{Question, other_voters};
+pub(crate) use choice::{Choice, Report};
+pub(crate) use replies::{Question, other_voters};
 
 use crate::errors::shown;
 use choice::Reports;
@@ -19,13 +19,13 @@ use std::mem;
 use std::time::Duration;
 
 /// The channel on which a Sentinel announces a new master.
-pub const SWITCH_MASTER: &str = "+switch-master";
+pub(crate) const SWITCH_MASTER: &str = "+switch-master";
 
 /// The channel on which it says that the old master is down. node-redis listens only for this.
-pub const MASTER_DOWN: &str = "+sdown";
+pub(crate) const MASTER_DOWN: &str = "+sdown";
 
 /// The channels and patterns with which libraries hear of a failover.
-pub const FAILOVER_TOPICS: [&[u8]; 3] =
+pub(crate) const FAILOVER_TOPICS: [&[u8]; 3] =
     [SWITCH_MASTER.as_bytes(), MASTER_DOWN.as_bytes(), b"[-+]sdown"];
 
 /// The name of the master, unless the operator gives others.
@@ -36,7 +36,7 @@ const DEFAULT_NAME: &str = "mymaster";
 const FULL_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub struct Sentinel {
+pub(crate) struct Sentinel {
     /// The names of the master. Only the operator adds any, because all lead to the same keys.
     pub names: BTreeSet<String>,
     /// Whether the log says that a client has asked for another name.
@@ -61,12 +61,12 @@ pub struct Sentinel {
 }
 
 impl Sentinel {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { names: [DEFAULT_NAME.into()].into(), ..Self::default() }
     }
 
     /// Returns the condition of this server, which has this many connections at both ports.
-    pub fn report(&mut self, connections: usize, now: Instant) -> Report {
+    pub(crate) fn report(&mut self, connections: usize, now: Instant) -> Report {
         if self.max_clients.is_some_and(|max| connections - self.clients_at_port >= max) {
             self.full_at = Some(now);
         }
@@ -80,7 +80,7 @@ impl Sentinel {
 
     /// Takes the encoded [`Report`] of a follower, and returns this leader's encoded [`Choice`].
     /// Servers up to version 0.8.0 append names to a report, which are ignored.
-    pub fn on_report(&mut self, report: &[u8], connections: usize, now: Instant) -> Vec<u8> {
+    pub(crate) fn on_report(&mut self, report: &[u8], connections: usize, now: Instant) -> Vec<u8> {
         self.is_used = true;
         if let Ok((report, _)) = labgob::decode_prefix(report) {
             self.reports.add(report, now);
@@ -90,14 +90,14 @@ impl Sentinel {
     }
 
     /// Learns the ports of the other servers from a choice, and returns its master.
-    pub fn follow(&mut self, choice: &Choice) -> usize {
+    pub(crate) fn follow(&mut self, choice: &Choice) -> usize {
         self.ports.extend(choice.reports.iter().map(|it| (it.server, it.sentinel_port)));
         self.alive = choice.reports.iter().map(|it| it.server).collect();
         choice.master
     }
 
     /// Returns whether the master has this name. Logs the first name that it doesn't have.
-    pub fn check_name(&mut self, name: &[u8]) -> bool {
+    pub(crate) fn check_name(&mut self, name: &[u8]) -> bool {
         let is_known = self.names.iter().any(|it| it.as_bytes() == name);
         if !is_known && !mem::replace(&mut self.has_warned, true) {
             log::warn!(
@@ -111,14 +111,14 @@ impl Sentinel {
 }
 
 /// Returns the host and the port of a server as Sentinel writes them: IPv6 has no brackets.
-pub fn ip_and_port(address: &str) -> [String; 2] {
+pub(crate) fn ip_and_port(address: &str) -> [String; 2] {
     let (host, port) = host_and_port(address).unwrap_or((address, 0));
     [host.trim_matches(['[', ']']).into(), port.to_string()]
 }
 
 /// Returns whether a command subscribes only to what a Sentinel announces. Its client selects no
 /// database.
-pub fn is_for_sentinel(arguments: Arguments<'_>) -> bool {
+pub(crate) fn is_for_sentinel(arguments: Arguments<'_>) -> bool {
     let beginnings: [&[u8]; 4] = [b"+", b"-", b"[-+]", b"switch-master"];
     let is_event = |name: &[u8]| beginnings.iter().any(|it| name.starts_with(it));
     arguments.from(1).all(is_event) && arguments.from(1).any(|it| FAILOVER_TOPICS.contains(&it))

@@ -74,20 +74,20 @@ fn hash(id: u64, name: &str) -> u64 {
 }
 
 /// Returns the name under which a user gets a new session.
-pub fn name_for(user: &User, SessionId { client, since }: SessionId) -> String {
+pub(crate) fn name_for(user: &User, SessionId { client, since }: SessionId) -> String {
     format!("{since}-{:0TAGGED_DIGITS$x}", Owner::of(user).tag(client).get())
 }
 
 /// A session as a client has named it.
 #[derive(Clone, Copy)]
-pub struct Name {
+pub(crate) struct Name {
     session: SessionId,
     is_tagged: bool,
 }
 
 impl Name {
     /// Fails with the text of an error.
-    pub fn parse(word: &[u8]) -> Result<Self, &'static str> {
+    pub(crate) fn parse(word: &[u8]) -> Result<Self, &'static str> {
         let text = str::from_utf8(word).map_err(|_| UNKNOWN_SESSION)?;
         let session = text.parse().map_err(|_| UNKNOWN_SESSION)?;
         let digits = word.rsplit(|byte| *byte == b'-').next().unwrap_or_default();
@@ -97,7 +97,7 @@ impl Name {
 
 /// A write with `ONCE`, as far as it tells one command from another.
 #[derive(Clone, Copy)]
-pub struct Write {
+pub(crate) struct Write {
     number: Seq,
     digest: u64,
 }
@@ -105,7 +105,7 @@ pub struct Write {
 impl Write {
     /// The retry of a command that blocks may have a shorter timeout, so that doesn't count. The
     /// retry of a script may have its text in place of its hash.
-    pub fn new(number: Seq, database: u8, command: Arguments<'_>, blocks: bool) -> Self {
+    pub(crate) fn new(number: Seq, database: u8, command: Arguments<'_>, blocks: bool) -> Self {
         let mut digest = Fingerprint::default();
         digest.word(database.into());
         let name = command[0].to_ascii_lowercase();
@@ -131,7 +131,7 @@ impl Write {
 }
 
 /// What a server remembers of its clients' sessions.
-pub struct Sessions {
+pub(crate) struct Sessions {
     /// The names of all users since the start, other than admins.
     owners: BTreeSet<String>,
     users_version: u64,
@@ -141,7 +141,7 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    pub fn new(users: &CurrentUsers) -> Self {
+    pub(crate) fn new(users: &CurrentUsers) -> Self {
         let (newer, older) = (BTreeMap::new(), BTreeMap::new());
         let mut sessions = Self { owners: BTreeSet::new(), users_version: 0, newer, older };
         sessions.add_owners(users);
@@ -157,7 +157,7 @@ impl Sessions {
 
     /// Returns the store's session for a user's write. Fails with the text of an error if another
     /// owner may have sent it before. `latest` returns a session's last number in the replica.
-    pub fn resolve(
+    pub(crate) fn resolve(
         &mut self,
         (name, number): (Name, Seq),
         user: &User,
@@ -190,7 +190,7 @@ impl Sessions {
 
     /// Fails if this server has sent another command under the same number. The store would
     /// answer with the reply of that command.
-    pub fn check(&self, session: SessionId, write: Write) -> Result<(), &'static str> {
+    pub(crate) fn check(&self, session: SessionId, write: Write) -> Result<(), &'static str> {
         match self.latest_write(session) {
             Some(it) if it.number == write.number && it.digest != write.digest => Err(USED_NUMBER),
             _ => Ok(()),
@@ -198,7 +198,7 @@ impl Sessions {
     }
 
     /// Notes that a write goes to the store.
-    pub fn on_sent(&mut self, session: SessionId, write: Write) {
+    pub(crate) fn on_sent(&mut self, session: SessionId, write: Write) {
         if self.latest_write(session).is_some_and(|it| it.number >= write.number) {
             return;
         }

@@ -45,7 +45,7 @@ pub(crate) enum ClockOffset {
 }
 
 impl ClockOffset {
-    pub fn between(own: Duration, confirmed: Duration) -> Self {
+    pub(crate) fn between(own: Duration, confirmed: Duration) -> Self {
         let difference = own.abs_diff(confirmed);
         if confirmed > own { Self::Ahead(difference) } else { Self::Behind(difference) }
     }

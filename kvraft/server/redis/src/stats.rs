@@ -10,13 +10,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// A command that keeps the leader busy for this long is slow. The numbers are those of Redis.
-pub const SLOW: Duration = Duration::from_millis(10);
-pub const MAX_SLOW_COMMANDS: usize = 128;
+pub(crate) const SLOW: Duration = Duration::from_millis(10);
+pub(crate) const MAX_SLOW_COMMANDS: usize = 128;
 const MAX_WORDS: usize = 32;
 const MAX_WORD_BYTES: usize = 128;
 
 /// How many commands have counters. The command table doesn't compile if it has more.
-pub const MAX_COMMANDS: usize = 256;
+pub(crate) const MAX_COMMANDS: usize = 256;
 
 #[derive(Default)]
 struct CommandStats {
@@ -24,7 +24,7 @@ struct CommandStats {
     nanos: Cell<u64>,
 }
 
-pub struct Stats {
+pub(crate) struct Stats {
     /// By the index of the command in the table.
     commands: Box<[CommandStats; MAX_COMMANDS]>,
     pub hits: Cell<u64>,
@@ -37,19 +37,19 @@ fn add(counter: &Cell<u64>, amount: u64) {
 }
 
 impl Stats {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let commands = Box::new(array::from_fn(|_| CommandStats::default()));
         Self { commands, hits: Cell::new(0), misses: Cell::new(0) }
     }
 
     #[inline]
-    pub fn on_call(&self, index: u16) {
+    pub(crate) fn on_call(&self, index: u16) {
         add(&self.commands[usize::from(index)].calls, 1);
     }
 
     /// Divides the time that a pipeline has waited for the store among its commands.
     #[inline]
-    pub fn on_answered(&self, commands: &[u16], time: Duration) {
+    pub(crate) fn on_answered(&self, commands: &[u16], time: Duration) {
         let share = time.as_nanos() as u64 / commands.len() as u64;
         for &index in commands {
             add(&self.commands[usize::from(index)].nanos, share);
@@ -57,13 +57,13 @@ impl Stats {
     }
 
     #[inline]
-    pub fn on_lookup(&self, is_hit: bool) {
+    pub(crate) fn on_lookup(&self, is_hit: bool) {
         add(if is_hit { &self.hits } else { &self.misses }, 1);
     }
 
     /// Counts the keys that plain reads have looked up.
     #[inline]
-    pub fn on_reads(&self, commands: &[Command], responses: &[Response]) {
+    pub(crate) fn on_reads(&self, commands: &[Command], responses: &[Response]) {
         for pair in commands.iter().zip(responses) {
             match pair {
                 (Command::Get { .. }, Response::Value(value)) => self.on_lookup(value.is_some()),
@@ -74,7 +74,10 @@ impl Stats {
     }
 
     /// Returns the section `Commandstats` of `INFO`, for commands with these indexes and names.
-    pub fn by_command(&self, commands: impl Iterator<Item = (u16, &'static str)>) -> Vec<Metric> {
+    pub(crate) fn by_command(
+        &self,
+        commands: impl Iterator<Item = (u16, &'static str)>,
+    ) -> Vec<Metric> {
         let mut figures = Vec::new();
         for (index, name) in commands {
             let stats = &self.commands[usize::from(index)];
@@ -98,13 +101,13 @@ struct SlowCommand {
 
 /// The latest slow commands that this server has run as the leader. The newest comes first.
 #[derive(Default)]
-pub struct SlowLog {
+pub(crate) struct SlowLog {
     commands: VecDeque<SlowCommand>,
     next_id: usize,
 }
 
 impl SlowLog {
-    pub fn add(&mut self, words: &[Bytes], time_of_day: Duration, duration: Duration) {
+    pub(crate) fn add(&mut self, words: &[Bytes], time_of_day: Duration, duration: Duration) {
         let shown = if words.len() > MAX_WORDS { MAX_WORDS - 1 } else { words.len() };
         let mut kept: Vec<_> = words[..shown].iter().map(|word| shorten(word)).collect();
         if shown < words.len() {
@@ -116,16 +119,16 @@ impl SlowLog {
         self.next_id += 1;
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.commands.len()
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.commands.clear();
     }
 
     /// Writes the answer to `SLOWLOG GET`.
-    pub fn write(&self, count: usize, writer: &mut Writer) {
+    pub(crate) fn write(&self, count: usize, writer: &mut Writer) {
         writer.array(count.min(self.len()));
         for command in self.commands.iter().take(count) {
             writer.array(6);

@@ -12,7 +12,7 @@ use kvraft_store::{Command, DATABASES, Response};
 
 /// Returns the question whether a group has databases above 0. The response is 1 or 0. A group of
 /// version 0.4.0 returns a page of no keys.
-pub fn ask_for_databases() -> Command {
+pub(crate) fn ask_for_databases() -> Command {
     Envelope::new(Envelope::HAS_DATABASES, &()).into()
 }
 
@@ -44,14 +44,14 @@ pub(crate) struct Sweep {
 
 impl Sweep {
     /// Begins to clear database 0. Also returns the first command for the store.
-    pub fn clear_database_0(shared: &Shared) -> (Self, Command) {
+    pub(crate) fn clear_database_0(shared: &Shared) -> (Self, Command) {
         let sweep =
             Self { goal: Goal::Clear, stage: Stage::Counting(0), last: 0, open: Vec::new() };
         (sweep, in_database(0, Command::Count, shared))
     }
 
     /// Begins to clear all databases.
-    pub fn clear_all(shared: &Shared) -> (Self, Command) {
+    pub(crate) fn clear_all(shared: &Shared) -> (Self, Command) {
         let (sweep, count) = Self::clear_database_0(shared);
         if shared.has_databases.get() {
             (Self { last: DATABASES - 1, ..sweep }, count)
@@ -61,14 +61,14 @@ impl Sweep {
     }
 
     /// Begins to create the databases above 0.
-    pub fn enable(shared: &Shared) -> (Self, Command) {
+    pub(crate) fn enable(shared: &Shared) -> (Self, Command) {
         let (goal, stage) = (Goal::Enable, Stage::Counting(1));
         let sweep = Self { goal, stage, last: DATABASES - 1, open: Vec::new() };
         (sweep, in_database(1, Command::Count, shared))
     }
 
     /// Returns the error for the client, if the latest command has got no response.
-    pub fn unanswered(&self) -> &'static str {
+    pub(crate) fn unanswered(&self) -> &'static str {
         match self.goal {
             Goal::Enable => ErrorReply::GroupNotUpgraded.text(),
             Goal::Clear if self.stage == Stage::Writing => ErrorReply::FlushInterrupted.text(),
@@ -77,7 +77,7 @@ impl Sweep {
     }
 
     /// Takes a response, and returns the next command.
-    pub fn next(&mut self, response: &Response, shared: &Shared) -> Option<Command> {
+    pub(crate) fn next(&mut self, response: &Response, shared: &Shared) -> Option<Command> {
         let next_to_count = match (&self.stage, response) {
             (_, Response::Failed(_)) => return None,
             (Stage::Asking, _) => {
@@ -106,7 +106,7 @@ impl Sweep {
 }
 
 /// Returns a write that changes no key. It creates its database.
-pub fn empty_write() -> Command {
+pub(crate) fn empty_write() -> Command {
     Command::Tick(Stamp::default())
 }
 

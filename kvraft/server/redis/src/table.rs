@@ -31,13 +31,13 @@ fn place_of(letter: u8) -> usize {
 
 /// Returns the entry of a command that a client or a script has sent.
 #[inline]
-pub fn find(name: &[u8]) -> Option<&'static Entry> {
+pub(crate) fn find(name: &[u8]) -> Option<&'static Entry> {
     find_for_server(name).filter(|entry| !matches!(entry.route, Route::Internal))
 }
 
 /// Returns the entry of a command that a server has sent to the leader.
 #[inline]
-pub fn find_for_server(name: &[u8]) -> Option<&'static Entry> {
+pub(crate) fn find_for_server(name: &[u8]) -> Option<&'static Entry> {
     let entries = &BY_LETTER[place_of(*name.first()?)];
     entries.iter().find(|entry| is_named(entry, name))
 }
@@ -67,12 +67,12 @@ const fn len() -> usize {
 const _: () = assert!(len() <= MAX_COMMANDS, "some commands have no counters: raise MAX_COMMANDS");
 
 /// Iterates over the commands of clients.
-pub fn all() -> impl Iterator<Item = &'static Entry> {
+pub(crate) fn all() -> impl Iterator<Item = &'static Entry> {
     BY_LETTER.iter().flatten().filter(|entry| !matches!(entry.route, Route::Internal))
 }
 
 /// The table, as the lower layers get it.
-pub struct Table;
+pub(crate) struct Table;
 
 impl Lookup for Table {
     fn for_client(&self, words: &[Bytes]) -> Done<&'static dyn Runnable> {

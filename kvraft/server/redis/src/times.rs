@@ -13,20 +13,20 @@ use std::time::Duration;
 
 /// How a client writes a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Times {
+pub(crate) struct Times {
     pub is_in_seconds: bool,
     /// Whether it is a time of day, in the time since 1970.
     pub is_absolute: bool,
 }
 
 /// The ways to write a time, named as the options of `SET` are.
-pub const EX: Times = Times { is_in_seconds: true, is_absolute: false };
-pub const PX: Times = Times { is_in_seconds: false, is_absolute: false };
-pub const EXAT: Times = Times { is_in_seconds: true, is_absolute: true };
-pub const PXAT: Times = Times { is_in_seconds: false, is_absolute: true };
+pub(crate) const EX: Times = Times { is_in_seconds: true, is_absolute: false };
+pub(crate) const PX: Times = Times { is_in_seconds: false, is_absolute: false };
+pub(crate) const EXAT: Times = Times { is_in_seconds: true, is_absolute: true };
+pub(crate) const PXAT: Times = Times { is_in_seconds: false, is_absolute: true };
 
 /// A TTL, and the stamp for its command.
-pub struct Ttl {
+pub(crate) struct Ttl {
     /// Zero if the time is over.
     pub left: Duration,
     pub stamp: Stamp,
@@ -46,7 +46,7 @@ impl Times {
     }
 
     /// Reads a time. `name` is that of the command.
-    pub fn parse(self, text: &[u8], name: &[u8], shared: &Shared) -> Result<Ttl, String> {
+    pub(crate) fn parse(self, text: &[u8], name: &[u8], shared: &Shared) -> Result<Ttl, String> {
         let number = parse_integer(text).ok_or(NOT_AN_INTEGER)?;
         let factor = if self.is_in_seconds { 1000 } else { 1 };
         let millis = number.checked_mul(factor).ok_or_else(|| invalid(name))?;
@@ -64,7 +64,12 @@ impl Times {
     }
 
     /// Like `parse`, but the number must be greater than 0.
-    pub fn parse_positive(self, text: &[u8], name: &[u8], shared: &Shared) -> Result<Ttl, String> {
+    pub(crate) fn parse_positive(
+        self,
+        text: &[u8],
+        name: &[u8],
+        shared: &Shared,
+    ) -> Result<Ttl, String> {
         let time = self.parse(text, name, shared)?;
         if text == b"0" || text.starts_with(b"-") { Err(invalid(name)) } else { Ok(time) }
     }
@@ -73,7 +78,7 @@ impl Times {
 /// The option of `SET` or `GETEX` that says when the key expires. A client can repeat it, but not
 /// add another one.
 #[derive(Clone, Copy, Default)]
-pub enum ExpiryOption<'a> {
+pub(crate) enum ExpiryOption<'a> {
     #[default]
     Missing,
     WithoutTime,
@@ -83,7 +88,7 @@ pub enum ExpiryOption<'a> {
 impl<'a> ExpiryOption<'a> {
     /// Reads an option, whose name must be in upper case. `without_time` names the one that has no
     /// value.
-    pub fn read(
+    pub(crate) fn read(
         &mut self,
         name: &[u8],
         without_time: &[u8],
@@ -101,7 +106,7 @@ impl<'a> ExpiryOption<'a> {
     }
 
     /// Returns what the option means, and the stamp for its command. `name` is that of the command.
-    pub fn parse(
+    pub(crate) fn parse(
         self,
         without_time: Expires,
         name: &[u8],

@@ -10,19 +10,19 @@ use kvraft_store::internal::calls::Mode;
 use kvraft_store::{Command, Response};
 
 /// Returns the marker for units with these numbers of commands.
-pub fn marker(lengths: &[usize]) -> Command {
+pub(crate) fn marker(lengths: &[usize]) -> Command {
     Command::from(Envelope::new(Envelope::UNITS, &lengths))
 }
 
 /// Iterates over the units of a request, without its marker.
-pub struct Units<'a> {
+pub(crate) struct Units<'a> {
     rest: &'a [Command],
     lengths: Option<std::vec::IntoIter<usize>>,
 }
 
 impl<'a> Units<'a> {
     #[inline]
-    pub fn of(commands: &'a [Command]) -> Self {
+    pub(crate) fn of(commands: &'a [Command]) -> Self {
         if let [rest @ .., last] = commands
             && !rest.is_empty()
             && let Ok(envelope) = Envelope::try_from(last)
@@ -34,7 +34,7 @@ impl<'a> Units<'a> {
         Self { rest: commands, lengths: None }
     }
 
-    pub fn are_marked(&self) -> bool {
+    pub(crate) fn are_marked(&self) -> bool {
         self.lengths.is_some()
     }
 }
@@ -53,7 +53,7 @@ impl<'a> Iterator for Units<'a> {
 }
 
 /// Returns the mode of a call, or that of the last call in a transaction.
-pub fn mode_of(command: &Command) -> Option<Mode> {
+pub(crate) fn mode_of(command: &Command) -> Option<Mode> {
     match command {
         Command::Call(call) => Some(call.mode),
         Command::When { then, .. } => mode_of(then.last()?),
@@ -62,7 +62,7 @@ pub fn mode_of(command: &Command) -> Option<Mode> {
 }
 
 /// Returns the response to the call that [`mode_of`] finds.
-pub fn last_response(responses: &[Response]) -> Option<&Response> {
+pub(crate) fn last_response(responses: &[Response]) -> Option<&Response> {
     match responses.last()? {
         Response::All(all) => all.last(),
         response => Some(response),

@@ -35,8 +35,7 @@ impl Change {
     }
 
     /// Fails if a group that should leave can't give its slots away, because it was given up.
-    #[doc(hidden)]
-    pub fn check_not_lost(&self, number: u32) -> Result<(), Error> {
+    pub(crate) fn check_not_lost(&self, number: u32) -> Result<(), Error> {
         if self.plan.groups.iter().any(|it| it.number == number && it.standing == Standing::Lost) {
             let message = format!(
                 "group {number} was given up with --lost, so the keys that only it had are LOST. \
@@ -48,8 +47,7 @@ impl Change {
     }
 
     /// Fails if a later plan, which is fulfilled, lacks what this change has asked for.
-    #[doc(hidden)]
-    pub fn check_kept(&self, last: &Plan) -> Result<(), Error> {
+    pub(crate) fn check_kept(&self, last: &Plan) -> Result<(), Error> {
         let is_kept = match &self.goal {
             Goal::Joined(id) => last.group(*id).is_some(),
             Goal::Left(numbers) | Goal::GivenUp(numbers) => return check_gone(numbers, last),

@@ -17,53 +17,54 @@ use std::time::Instant;
 const LONG_WAITS: usize = 6;
 
 /// The failure of a server that has accepted the connection.
-pub const NO_REPLY: &str = "no answer within a second";
+pub(crate) const NO_REPLY: &str = "no answer within a second";
 
 /// The cluster that `kvraft` starts.
-pub const DEFAULT_SERVERS: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
+pub(crate) const DEFAULT_SERVERS: [&str; 3] =
+    ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
 
 /// The state of a server and the connection to it, or why it doesn't answer.
-pub type Answer = Result<(Info, Client), Failure>;
+pub(crate) type Answer = Result<(Info, Client), Failure>;
 
 /// The address of a server, with its state or the reason why it doesn't answer.
-pub type State = (String, Result<Info, Failure>);
+pub(crate) type State = (String, Result<Info, Failure>);
 
 /// What a server answers to `INFO`.
-pub type Info = BTreeMap<String, String>;
+pub(crate) type Info = BTreeMap<String, String>;
 
-pub fn parse_info(text: &[u8]) -> Info {
+pub(crate) fn parse_info(text: &[u8]) -> Info {
     let text = String::from_utf8_lossy(text);
     let fields = text.lines().filter_map(|line| line.split_once(':'));
     fields.map(|(key, value)| (key.to_string(), value.to_string())).collect()
 }
 
 /// Returns whether a server says that its store has groups.
-pub fn has_groups(info: &Info) -> bool {
+pub(crate) fn has_groups(info: &Info) -> bool {
     info.contains_key("plan_version")
 }
 
 /// Returns whether a store takes a server's cluster for one of its groups, which it doesn't know.
-pub fn is_wiped_group(info: &Info) -> bool {
+pub(crate) fn is_wiped_group(info: &Info) -> bool {
     number(info, "taken_for_group") == Some(1)
 }
 
 /// Follows the name of such a server in an error.
-pub const HAS_LOST_GROUP: &str = "has lost its data: a store takes it for one of its groups, but it \
+pub(crate) const HAS_LOST_GROUP: &str = "has lost its data: a store takes it for one of its groups, but it \
     knows of none. See 'kvraft status'";
 
 /// Returns a number from the answer of a server.
-pub fn number(info: &Info, key: &str) -> Option<u64> {
+pub(crate) fn number(info: &Info, key: &str) -> Option<u64> {
     info.get(key)?.parse().ok()
 }
 
 /// Returns a number from a field such as `db0:keys=1,expires=0`.
-pub fn part(info: &Info, field: &str, name: &str) -> Option<u64> {
+pub(crate) fn part(info: &Info, field: &str, name: &str) -> Option<u64> {
     let mut parts = info.get(field)?.split(',').filter_map(|it| it.split_once('='));
     parts.find(|it| it.0 == name)?.1.parse().ok()
 }
 
 /// Returns the number of keys in each database that has some.
-pub fn keys_by_database(info: &Info) -> BTreeMap<u32, u64> {
+pub(crate) fn keys_by_database(info: &Info) -> BTreeMap<u32, u64> {
     let keys =
         |name: &String| Some((name.strip_prefix("db")?.parse().ok()?, part(info, name, "keys")?));
     info.keys().filter_map(keys).collect()
@@ -72,7 +73,7 @@ pub fn keys_by_database(info: &Info) -> BTreeMap<u32, u64> {
 /// Returns the role of a server: `leader`, `follower`, `stopped` if it has left the cluster after
 /// an error, `rejoins` if it has lost its directory and can't vote yet, `learner` if it is new, or
 /// `?` if it knows no leader.
-pub fn role(info: &Info) -> &'static str {
+pub(crate) fn role(info: &Info) -> &'static str {
     match info.get("leader_id") {
         _ if info.get("stopped").is_some_and(|it| it == "1") => "stopped",
         _ if info.get("rejoining").is_some_and(|it| it == "1") => "rejoins",
@@ -85,7 +86,7 @@ pub fn role(info: &Info) -> &'static str {
 
 /// Returns whether a server is connected to too few others. Such a follower still names its last
 /// leader.
-pub fn is_cut_off(info: &Info) -> bool {
+pub(crate) fn is_cut_off(info: &Info) -> bool {
     number(info, "connected_servers")
         .zip(number(info, "servers"))
         .is_some_and(|(connected, all)| 2 * (connected + 1) <= all)
@@ -95,7 +96,7 @@ const DELAYS_LOGINS: &str =
     "it runs, but delays the login: see its log for failed logins from this address";
 
 /// A connection to one server.
-pub struct Client {
+pub(crate) struct Client {
     connection: Connection,
     /// Ends the long waits.
     pub(super) deadline: Option<Instant>,
@@ -104,7 +105,7 @@ pub struct Client {
 impl Client {
     /// Connects to a server, with TLS if there is a folder with certificates. Logs in if there is a
     /// password.
-    pub fn connect(
+    pub(crate) fn connect(
         server: &str,
         certificates: Option<&Path>,
         password: Option<&str>,
@@ -122,14 +123,14 @@ impl Client {
         }
     }
 
-    pub fn info(&mut self) -> Result<Info, Failure> {
+    pub(crate) fn info(&mut self) -> Result<Info, Failure> {
         let text = self.command(&["INFO"]).map_err(Failure::of)?.unwrap_or_default();
         Ok(parse_info(&text))
     }
 
     /// Checks that a client of this server can read in all slots. In a split database, `DBSIZE`
     /// goes through all of them. Otherwise only the slots of the databases have keys.
-    pub fn read_all_slots(&mut self) -> Result<(), String> {
+    pub(crate) fn read_all_slots(&mut self) -> Result<(), String> {
         let is_whole = self.info()?.get("database_0").is_some_and(|it| it == "whole");
         let mut count_keys = |database: u8| {
             if database > 0 {
@@ -191,7 +192,7 @@ impl Client {
         }
     }
 
-    pub fn command(&mut self, words: &[&str]) -> Result<Option<Vec<u8>>, ClientError> {
+    pub(crate) fn command(&mut self, words: &[&str]) -> Result<Option<Vec<u8>>, ClientError> {
         self.connection.command(words)
     }
 }
@@ -259,7 +260,7 @@ fn is_denial(error: &ClientError) -> bool {
 }
 
 /// Puts an error into words, with the options of `kvraft` that help.
-pub fn advise(error: &ClientError) -> String {
+pub(crate) fn advise(error: &ClientError) -> String {
     match error {
         ClientError::UsesTls => format!("{error}: add --certificates DIR"),
         ClientError::NeedsPassword => format!("{error}: add --password-file FILE"),

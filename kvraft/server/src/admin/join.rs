@@ -116,7 +116,7 @@ fn check_not_wiped(servers: &[String], operator: &Operator) -> Result<(), String
 
 /// Gives an admin the layout that a store has, or that it gets by its first join. That splits
 /// database 0 only on request. `servers` are those of the store and those that join.
-pub fn choose_layout(
+pub(crate) fn choose_layout(
     admin: &mut Admin,
     store: &Survey,
     servers: &[String],

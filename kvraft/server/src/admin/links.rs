@@ -14,10 +14,10 @@ use std::time::{Duration, Instant};
 const LOG_LIMIT: Duration = Duration::from_secs(1);
 const LOG_PAUSE: Duration = Duration::from_millis(10);
 
-pub type Admin = admin::Admin<Links>;
+pub(crate) type Admin = admin::Admin<Links>;
 
 /// Links to servers, by their addresses. Each request blocks the thread.
-pub struct Links {
+pub(crate) struct Links {
     pub(super) operator: Operator,
     /// The last server that has refused the password or the certificates, with the cause.
     pub(super) denial: Option<String>,
@@ -107,7 +107,7 @@ impl Transport for Links {
     }
 }
 
-pub fn connect(operator: Operator) -> Result<Admin, String> {
+pub(crate) fn connect(operator: Operator) -> Result<Admin, String> {
     let (open, progress, began) = (BTreeMap::new(), operator.progress(), Instant::now());
     let retry = operator.retry(operator.timeout);
     let links = Links { operator, denial: None, may_wait: false, open, progress, retry, began };
@@ -116,7 +116,7 @@ pub fn connect(operator: Operator) -> Result<Admin, String> {
 }
 
 /// Runs a function of an [`Admin`] to its end.
-pub fn finish<T>(work: impl Future<Output = T>) -> T {
+pub(crate) fn finish<T>(work: impl Future<Output = T>) -> T {
     match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => result,
         Poll::Pending => unreachable!("links block instead of waiting"),
@@ -132,11 +132,11 @@ pub(super) fn survey(admin: &mut Admin, servers: &[String]) -> Result<Survey, Er
 }
 
 /// Removes the line with the progress of the last function.
-pub fn end_progress(admin: &mut Admin) {
+pub(crate) fn end_progress(admin: &mut Admin) {
     admin.transport.progress = admin.transport.operator.progress();
 }
 
 /// Returns the overview of a store that is known to have groups.
-pub fn overview(admin: &mut Admin, servers: &[String]) -> Result<Overview, String> {
+pub(crate) fn overview(admin: &mut Admin, servers: &[String]) -> Result<Overview, String> {
     finish(admin.overview(servers))?.ok_or_else(|| format!("{} has no groups", servers.join(",")))
 }

@@ -12,7 +12,7 @@ const LATELY: u64 = 25 * 3600;
 
 /// What clients rely on, in sentences for the user.
 #[derive(Default)]
-pub struct Losses {
+pub(crate) struct Losses {
     /// These end only if database 0 is split.
     pub by_split: Vec<String>,
     pub others: Vec<String>,
@@ -22,7 +22,11 @@ pub struct Losses {
 
 impl Losses {
     /// Asks the servers of both clusters, unless they are groups already.
-    pub fn find(store: &Survey, joining: &Survey, operator: &Operator) -> Result<Self, Error> {
+    pub(crate) fn find(
+        store: &Survey,
+        joining: &Survey,
+        operator: &Operator,
+    ) -> Result<Self, Error> {
         let mut losses = Self::default();
         let mut infos = Self::ask(store, operator)?;
         // Servers forget their counts at a restart, but the level of a data directory stays.

@@ -8,7 +8,7 @@ use kvraft_host::operator::foreign_cluster::check_known;
 
 /// Asks the servers, and fails unless those that answer are of one cluster, or of the groups of
 /// one store.
-pub fn check(operator: &Operator, named: &[String]) -> Result<(), String> {
+pub(crate) fn check(operator: &Operator, named: &[String]) -> Result<(), String> {
     if named.len() < 2 {
         return Ok(());
     }
@@ -17,7 +17,7 @@ pub fn check(operator: &Operator, named: &[String]) -> Result<(), String> {
 }
 
 /// Like [`check`], with the answers to `INFO` at hand.
-pub fn compare<'a>(
+pub(crate) fn compare<'a>(
     operator: &Operator,
     named: &[String],
     answers: impl Iterator<Item = (&'a String, &'a Info)>,
@@ -58,7 +58,7 @@ pub fn compare<'a>(
 }
 
 /// Returns false if two servers show different cluster ids.
-pub fn is_same_cluster(one: &Info, other: &Info) -> bool {
+pub(crate) fn is_same_cluster(one: &Info, other: &Info) -> bool {
     one.get("cluster_id").zip(other.get("cluster_id")).is_none_or(|(one, other)| one == other)
 }
 
@@ -79,7 +79,7 @@ fn addresses(info: &Info, field: &str) -> Vec<String> {
     items.filter_map(|it| Some(it.split_once('=')?.1.into())).collect()
 }
 
-pub fn members(info: &Info) -> Vec<String> {
+pub(crate) fn members(info: &Info) -> Vec<String> {
     addresses(info, "members")
 }
 

@@ -1,6 +1,6 @@
 //! How a program or the command line reaches servers, and how long it waits for them.
 
-pub use super::retry::Retry;
+pub(crate) use super::retry::Retry;
 
 use super::client::{Answer, Client, Failure, State};
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -9,17 +9,17 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// Shows how far long work is, until it is dropped.
-pub type Progress = Box<dyn FnMut(&str)>;
+pub(crate) type Progress = Box<dyn FnMut(&str)>;
 
 /// The terminal of the program `kvraft`.
 #[derive(Clone, Copy)]
-pub struct Console {
+pub(crate) struct Console {
     pub warn: fn(&str),
     pub progress: fn() -> Progress,
 }
 
 #[derive(Clone, Default)]
-pub struct Operator {
+pub(crate) struct Operator {
     pub certificates: Option<PathBuf>,
     pub password: Option<String>,
     /// Whether other hosts may be reached without certificates.
@@ -73,18 +73,18 @@ impl Operator {
     }
 
     /// Asks a server for its state.
-    pub fn ask(&self, server: &str) -> Answer {
+    pub(crate) fn ask(&self, server: &str) -> Answer {
         let mut client = self.connect(server)?;
         Ok((client.info()?, client))
     }
 
     /// Asks servers for their states, at the same time.
-    pub fn states(&self, servers: &[String]) -> Vec<State> {
+    pub(crate) fn states(&self, servers: &[String]) -> Vec<State> {
         self.each(servers, |answer| answer.map(|(info, _)| info))
     }
 
     /// Asks servers for their states, at the same time, and calls a function with each answer.
-    pub fn each<T: Send>(
+    pub(crate) fn each<T: Send>(
         &self,
         servers: &[String],
         then: impl Fn(Answer) -> T + Sync,

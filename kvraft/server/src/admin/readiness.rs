@@ -14,7 +14,7 @@ const HEARING_LIMIT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Waits until each server that is up has a plan. The error names a server that has none.
-pub fn wait_until_heard(operator: &Operator, plan: &Plan) -> Result<(), String> {
+pub(crate) fn wait_until_heard(operator: &Operator, plan: &Plan) -> Result<(), String> {
     wait(operator, plan, Duration::ZERO, |_| Ok(()))
 }
 

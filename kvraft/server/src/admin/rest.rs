@@ -22,7 +22,7 @@ const SLOWEST: u64 = 5_000_000;
 
 /// Waits until no slot has to move. Fails if a group is given up meanwhile, and at the deadline.
 /// Without a deadline, it fails if no slot moves for long.
-pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, Error> {
+pub(crate) fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, Error> {
     let began = Instant::now();
     let (mut progress, mut timer) = (admin.transport.operator.progress(), StallTimer::default());
     let mut servers = servers.to_vec();
@@ -131,7 +131,7 @@ impl StallTimer {
 }
 
 /// Returns how many slots aren't known to be served by the group that should have them.
-pub fn misplaced(overview: &Overview) -> usize {
+pub(crate) fn misplaced(overview: &Overview) -> usize {
     let missing = |(slots, id): (Range<Slot>, &GroupId)| {
         let Some(group) = overview.membership(*id) else { return slots.len() };
         group
@@ -144,7 +144,7 @@ pub fn misplaced(overview: &Overview) -> usize {
     overview.plan.wishes.runs().map(missing).sum()
 }
 
-pub fn bytes_to_move(overview: &Overview) -> u64 {
+pub(crate) fn bytes_to_move(overview: &Overview) -> u64 {
     overview.surveys.values().flatten().map(|survey| survey.bytes_to_give).sum()
 }
 

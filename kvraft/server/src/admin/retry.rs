@@ -20,7 +20,7 @@ const REMINDER: Duration = Duration::from_secs(10);
 static SHOWN: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
 
 /// The wait for one step. The time counts from the first reason to wait.
-pub struct Retry {
+pub(crate) struct Retry {
     timeout: Duration,
     warn: Option<fn(&str)>,
     began: OnceLock<Instant>,
@@ -28,17 +28,17 @@ pub struct Retry {
 
 impl Retry {
     /// `warn` prints a line for the user. With a timeout of zero, nothing is repeated or shown.
-    pub fn new(timeout: Duration, warn: Option<fn(&str)>) -> Self {
+    pub(crate) fn new(timeout: Duration, warn: Option<fn(&str)>) -> Self {
         Self { timeout, warn, began: OnceLock::new() }
     }
 
     /// Grants the whole timeout again, because the work has advanced.
-    pub fn on_progress(&mut self) {
+    pub(crate) fn on_progress(&mut self) {
         self.began.take();
     }
 
     /// Shows why an attempt has failed, and pauses before the next. Fails after the timeout.
-    pub fn wait(&self, why: &str) -> Result<(), String> {
+    pub(crate) fn wait(&self, why: &str) -> Result<(), String> {
         if self.timeout.is_zero() {
             return Err(why.into());
         }
@@ -51,7 +51,7 @@ impl Retry {
     }
 
     /// Shows a reason to wait, with the timeout.
-    pub fn show(&self, why: &str) {
+    pub(crate) fn show(&self, why: &str) {
         self.began.get_or_init(Instant::now);
         let Some(warn) = self.warn else { return };
         if self.timeout.is_zero() {
@@ -67,7 +67,7 @@ impl Retry {
     }
 
     /// Runs a request that may block for long, and meanwhile names its server if it does.
-    pub fn watch<T>(&self, server: &str, request: impl FnOnce() -> T) -> T {
+    pub(crate) fn watch<T>(&self, server: &str, request: impl FnOnce() -> T) -> T {
         thread::scope(|scope| {
             let (_is_running, end) = mpsc::channel::<()>();
             // Without a thread, only the line is missing.

@@ -296,9 +296,8 @@ impl StoreAdmin {
 }
 
 /// What only the program `kvraft` needs. It can change in any version.
-#[doc(hidden)]
 impl StoreAdmin {
-    pub fn with_operator(self, operator: Operator, speed: Option<u64>) -> Self {
+    pub(crate) fn with_operator(self, operator: Operator, speed: Option<u64>) -> Self {
         Self { operator, speed, ..self }
     }
 

@@ -1,13 +1,13 @@
 //! Lets commands speak with the groups of a store, and writes plans for people.
 
-pub use kvraft_server::admin::links::{Admin, end_progress, finish, overview};
-pub use kvraft_server::admin::rest::{bytes_to_move, misplaced};
+pub(crate) use crate::admin::links::{Admin, end_progress, finish, overview};
+pub(crate) use crate::admin::rest::{bytes_to_move, misplaced};
 
-use crate::output::{Progress, warn};
+use crate::access::Access;
+use crate::admin::operator::{Console, Operator, Retry};
+use crate::admin::{links, rest};
+use crate::cli::output::{Progress, warn};
 use kvraft_engine::slots::{Slot, slot_of_database};
-use kvraft_server::access::Access;
-use kvraft_server::admin::operator::{Console, Operator, Retry};
-use kvraft_server::admin::{links, rest};
 use kvraft_store::group::{GroupId, Layout, Plan};
 use kvraft_store::sharding::admin::{Error, Overview};
 use std::ops::Range;
@@ -22,7 +22,7 @@ const CONSOLE: Console = Console {
 };
 
 /// Fails if the password can't be read.
-pub fn operator(access: &Access) -> Result<Operator, String> {
+pub(crate) fn operator(access: &Access) -> Result<Operator, String> {
     Ok(Operator {
         certificates: access.certificates.clone(),
         password: access.password()?,
@@ -33,20 +33,20 @@ pub fn operator(access: &Access) -> Result<Operator, String> {
 }
 
 /// Returns the wait for one step, which shows its reasons on standard error.
-pub fn retry(timeout: Duration) -> Retry {
+pub(crate) fn retry(timeout: Duration) -> Retry {
     Retry::new(timeout, Some(warn))
 }
 
-pub fn connect(access: &Access) -> Result<Admin, String> {
+pub(crate) fn connect(access: &Access) -> Result<Admin, String> {
     links::connect(operator(access)?)
 }
 
-pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, String> {
+pub(crate) fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, String> {
     rest::wait_for_rest(admin, servers).map_err(Error::for_command_line)
 }
 
 /// Returns the number of the group in which a plan wants a whole database.
-pub fn planned_group(plan: &Plan, database: u8) -> Option<u32> {
+pub(crate) fn planned_group(plan: &Plan, database: u8) -> Option<u32> {
     if database == 0 && plan.layout() != Layout::Whole {
         return None;
     }
@@ -54,12 +54,12 @@ pub fn planned_group(plan: &Plan, database: u8) -> Option<u32> {
 }
 
 /// Returns the slots that a group should have, as people write them.
-pub fn target_slots(plan: &Plan, id: GroupId) -> String {
+pub(crate) fn target_slots(plan: &Plan, id: GroupId) -> String {
     show_slots(plan.wishes.runs().filter(|(_, wish)| **wish == id).map(|(slots, _)| slots))
 }
 
 /// Writes slots as in `0-99,200`, or as `none`.
-pub fn show_slots(slots: impl Iterator<Item = Range<Slot>>) -> String {
+pub(crate) fn show_slots(slots: impl Iterator<Item = Range<Slot>>) -> String {
     let show = |run: Range<Slot>| match run.len() {
         1 => run.start.to_string(),
         _ => format!("{}-{}", run.start, run.end - 1),
@@ -69,7 +69,7 @@ pub fn show_slots(slots: impl Iterator<Item = Range<Slot>>) -> String {
 }
 
 /// Writes addresses as in `127.0.0.1:7001 7002 7003`: a host that is repeated stands once.
-pub fn show_servers(servers: &[String]) -> String {
+pub(crate) fn show_servers(servers: &[String]) -> String {
     let mut last = None;
     let mut show = |server| {
         let (host, port) = str::rsplit_once(server, ':').unwrap_or_default();

@@ -1,6 +1,6 @@
 //! Puts the errors of the operator's commands into words, with the options and commands that help.
 
-pub use kvraft_server::admin::client::advise as client;
+pub(crate) use crate::admin::client::advise as client;
 
 use kvraft_engine::{RefusalReason, WaitReason};
 use kvraft_host::operator::client::ClientError;
@@ -8,7 +8,7 @@ use kvraft_host::operator::{AdminError, BackupError, Delay, Unusable};
 
 const MOVE_GROUP: &str = ". To take it to other machines, use 'kvraft join' and 'kvraft leave'";
 
-pub fn admin(error: &AdminError) -> String {
+pub(crate) fn admin(error: &AdminError) -> String {
     match error {
         AdminError::NoUsableServer(failures) => {
             let explain = |(server, why): &(String, _)| format!("{server}: {}", unusable(why));
@@ -33,7 +33,7 @@ fn unusable(why: &Unusable) -> String {
     }
 }
 
-pub fn delay(delay: &Delay) -> String {
+pub(crate) fn delay(delay: &Delay) -> String {
     format!("{delay}{}", for_delay(delay))
 }
 
@@ -45,7 +45,7 @@ fn for_delay(delay: &Delay) -> &'static str {
     }
 }
 
-pub fn backup(error: &BackupError) -> String {
+pub(crate) fn backup(error: &BackupError) -> String {
     match error.first_cause() {
         BackupError::WouldLose(_) => format!(
             "{error}\nName more data directories if there are any, or add --salvage to save the \

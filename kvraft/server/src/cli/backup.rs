@@ -6,22 +6,22 @@ mod folders;
 mod series;
 mod slots;
 
-use crate::client::{
+use crate::access::Access;
+use crate::admin::links;
+use crate::admin::operator::Operator;
+use crate::cli::client::{
     Answer, Client, Failure, HAS_LOST_GROUP, Info, Servers, Timeout, has_groups, is_same_cluster,
     is_wiped_group, number, parse_info, role,
 };
-use crate::output::{Progress, print_line, warn};
-use crate::spool::{Spool, is_stream};
-use crate::status::is_outdated;
-use crate::{admin, advice};
+use crate::cli::output::{Progress, print_line, warn};
+use crate::cli::spool::{Spool, is_stream};
+use crate::cli::status::is_outdated;
+use crate::cli::{admin, advice};
+use crate::{GroupsWriter, verify_backup};
 use download::{Stop, repeat};
 use kvraft_host::operator::backup::create_backup;
 use kvraft_host::operator::client::ClientError;
 use kvraft_host::operator::{BackupReport, OnLoss};
-use kvraft_server::access::Access;
-use kvraft_server::admin::links;
-use kvraft_server::admin::operator::Operator;
-use kvraft_server::{GroupsWriter, verify_backup};
 use kvraft_store::group::GroupId;
 use series::Series;
 use std::fs::{self, File};
@@ -31,7 +31,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use time::OffsetDateTime;
 
-pub const EXIT_STATUS: &str = "\
+pub(crate) const EXIT_STATUS: &str = "\
 Exit status:
   0  the backup is written
   1  no backup is written, or it is, but an old one can't be deleted
@@ -63,7 +63,7 @@ const STEPS_DOWN: Duration = Duration::from_secs(2);
 const LEADERSHIP_TRANSFER: Duration = Duration::from_secs(5);
 
 #[derive(clap::Args)]
-pub struct Backup {
+pub(crate) struct Backup {
     /// The file to write, which must not exist, or - for standard output. With --keep, a directory
     file: PathBuf,
     /// Write a file with the time in its name, and then delete all but the latest N of these files.
@@ -91,7 +91,7 @@ pub struct Backup {
     timeout: Timeout,
 }
 
-pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
+pub(crate) fn backup(backup: &Backup) -> Result<ExitCode, String> {
     let Backup { file: target, keep, servers, .. } = backup;
     let (mut spool, mut series) = (None, None);
     let file = match keep {

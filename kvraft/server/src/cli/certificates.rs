@@ -1,10 +1,10 @@
 //! `kvraft certificates`: makes the certificates for a cluster on several machines.
 
-use crate::advice;
-use crate::output::print_line;
+use crate::access::Access;
+use crate::cli::advice;
+use crate::cli::output::print_line;
+use crate::serve::{host_and_port, words};
 use kvraft_host::operator::MembershipClient;
-use kvraft_server::access::Access;
-use kvraft_server::serve::{host_and_port, words};
 use runtime::LAST_YEAR;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ use std::path::PathBuf;
         .help("With --cluster: the directory with the present certificates")),
     mut_arg("password_file", |it| it.conflicts_with_all(["servers", "peers"])),
 )]
-pub struct Certificates {
+pub(crate) struct Certificates {
     /// How many servers the cluster has, if their hosts aren't known yet
     #[arg(long, value_name = "N")]
     servers: Option<u16>,
@@ -28,7 +28,7 @@ pub struct Certificates {
     /// Renew the certificates of a running cluster: ask one of these servers for the numbers and
     /// hosts of the present members
     #[arg(long, visible_alias = "store", value_name = "HOST:PORT,…", value_delimiter = ',')]
-    #[arg(value_parser = crate::client::parse_addresses)]
+    #[arg(value_parser = crate::cli::client::parse_addresses)]
     cluster: Vec<String>,
     /// Further names by which clients reach any server, such as that of a load balancer. A name can
     /// begin with '*.'
@@ -44,7 +44,7 @@ pub struct Certificates {
 /// The addresses of the servers, by their numbers from 0. `None` if an address isn't known yet.
 type Servers = BTreeMap<u16, Option<String>>;
 
-pub fn run(arguments: &Certificates) -> Result<(), String> {
+pub(crate) fn run(arguments: &Certificates) -> Result<(), String> {
     let is_renewal = !arguments.cluster.is_empty();
     let servers = match arguments.servers {
         Some(count) => (0..count).map(|number| (number, None)).collect(),

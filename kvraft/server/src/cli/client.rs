@@ -1,17 +1,17 @@
 //! The servers that a command asks, and the options by which all commands name them.
 
-pub use kvraft_server::admin::client::*;
-pub use kvraft_server::admin::one_store::{is_same_cluster, members};
+pub(crate) use crate::admin::client::*;
+pub(crate) use crate::admin::one_store::{is_same_cluster, members};
 
-use crate::admin::operator;
+use crate::access::Access;
+use crate::admin::one_store;
+use crate::cli::admin::operator;
+use crate::serve::words;
 use kvraft_host::host_and_port;
-use kvraft_server::access::Access;
-use kvraft_server::admin::one_store;
-use kvraft_server::serve::words;
 use std::time::Duration;
 
 #[derive(clap::Args)]
-pub struct Addresses {
+pub(crate) struct Addresses {
     /// Addresses of servers of the cluster, or of any group of its store. Name several, in case one
     /// fails
     #[arg(long, visible_alias = "store", value_name = "HOST:PORT,…", value_delimiter = ',')]
@@ -20,19 +20,19 @@ pub struct Addresses {
 }
 
 impl Addresses {
-    pub fn list(&self) -> Vec<String> {
+    pub(crate) fn list(&self) -> Vec<String> {
         words(&self.cluster)
     }
 }
 
 /// Checks the text between two commas. It may be empty, or have several addresses with spaces.
-pub fn parse_addresses(text: &str) -> Result<String, String> {
+pub(crate) fn parse_addresses(text: &str) -> Result<String, String> {
     text.split_whitespace().try_for_each(|it| host_and_port(it).map(drop))?;
     Ok(text.into())
 }
 
 #[derive(clap::Args, Clone, Copy)]
-pub struct Timeout {
+pub(crate) struct Timeout {
     /// Give up after waiting for this time, as for servers that are busy, frozen or in an election
     #[arg(id = "wait_time", long = "wait", visible_alias = "timeout", value_name = "TIME")]
     #[arg(default_value = "30s", value_parser = labrpc::parse_time_option)]
@@ -41,7 +41,7 @@ pub struct Timeout {
 
 /// The servers of a command that also takes their addresses as its last arguments.
 #[derive(clap::Args)]
-pub struct Servers {
+pub(crate) struct Servers {
     /// Addresses of all servers, in place of --cluster
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', value_parser = parse_addresses)]
     #[arg(conflicts_with = "cluster")]
@@ -53,7 +53,7 @@ pub struct Servers {
 }
 
 impl Servers {
-    pub fn new(cluster: Vec<String>, access: Access) -> Self {
+    pub(crate) fn new(cluster: Vec<String>, access: Access) -> Self {
         Self { named: Vec::new(), option: Addresses { cluster }, access }
     }
 
@@ -66,7 +66,7 @@ impl Servers {
     ///
     /// # Errors
     /// If the password can't be read.
-    pub fn ask(&self) -> Result<impl Iterator<Item = (String, Answer)>, String> {
+    pub(crate) fn ask(&self) -> Result<impl Iterator<Item = (String, Answer)>, String> {
         let operator = operator(&self.access)?;
         let ask = move |server: String| {
             let answer = operator.ask(&server);
@@ -76,12 +76,12 @@ impl Servers {
     }
 
     /// Asks all servers for their states, at the same time.
-    pub fn states(&self) -> Result<Vec<State>, String> {
+    pub(crate) fn states(&self) -> Result<Vec<State>, String> {
         Ok(operator(&self.access)?.states(&self.addresses()))
     }
 
     /// Asks all servers for their states, at the same time, and calls a function with each answer.
-    pub fn each<T: Send>(
+    pub(crate) fn each<T: Send>(
         &self,
         then: impl Fn(Answer) -> T + Sync,
     ) -> Result<Vec<(String, T)>, String> {
@@ -89,13 +89,13 @@ impl Servers {
     }
 
     /// Asks the leader for its state. `info` is the state of a server, which names the leader.
-    pub fn ask_leader(&self, info: &Info) -> Option<(Info, Client)> {
+    pub(crate) fn ask_leader(&self, info: &Info) -> Option<(Info, Client)> {
         let leader = info.get("leader_address").filter(|it| !it.is_empty())?;
         let answer = operator(&self.access).ok()?.ask(leader).ok()?;
         is_same_cluster(info, &answer.0).then_some(answer)
     }
 
-    pub fn compare<'a>(
+    pub(crate) fn compare<'a>(
         &self,
         answers: impl Iterator<Item = (&'a String, &'a Info)>,
     ) -> Result<(), String> {

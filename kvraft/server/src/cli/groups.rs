@@ -1,15 +1,15 @@
 //! `kvraft join`, `leave`, `move` and `balance`: change which groups a store has, and where its
 //! slots and databases are.
 
-use crate::admin::{operator, planned_group, show_servers, target_slots};
-use crate::client::{Addresses, Timeout, parse_addresses};
-use crate::output::{print_line, warn};
+use crate::access::Access;
+use crate::admin::operator::Operator;
+use crate::admin::readiness::wait_until_heard;
+use crate::admin::{self, Error, JoinOptions, StoreAdmin};
+use crate::cli::admin::{operator, planned_group, show_servers, target_slots};
+use crate::cli::client::{Addresses, Timeout, parse_addresses};
+use crate::cli::output::{print_line, warn};
+use crate::serve::size;
 use kvraft_engine::slots::{SLOTS, Slot};
-use kvraft_server::access::Access;
-use kvraft_server::admin::operator::Operator;
-use kvraft_server::admin::readiness::wait_until_heard;
-use kvraft_server::admin::{self, Error, JoinOptions, StoreAdmin};
-use kvraft_server::serve::size;
 use kvraft_store::DATABASES;
 use kvraft_store::group::{Plan, Standing};
 use std::ops::Range;
@@ -19,7 +19,7 @@ use std::time::Duration;
 #[derive(clap::Args)]
 #[command(mut_arg("cluster", |it| it.long("store").visible_alias(None).visible_alias("cluster")))]
 #[command(mut_arg("wait_time", |it| it.long("timeout").visible_alias(None)))]
-pub struct Store {
+pub(crate) struct Store {
     #[command(flatten)]
     addresses: Addresses,
     #[command(flatten)]
@@ -33,7 +33,7 @@ pub struct Store {
 
 /// The options of all commands that let slots move in the background.
 #[derive(clap::Args)]
-pub struct Change {
+pub(crate) struct Change {
     /// Wait until all slots have moved
     #[arg(long)]
     wait: bool,
@@ -42,7 +42,7 @@ pub struct Change {
 }
 
 #[derive(clap::Args)]
-pub struct Join {
+pub(crate) struct Join {
     /// Addresses of servers of the new group: a running cluster without keys
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
     #[arg(value_parser = parse_addresses)]
@@ -58,7 +58,7 @@ pub struct Join {
 
 /// What becomes of the databases of a store that gets groups.
 #[derive(clap::Args, Clone, Copy, Default, PartialEq)]
-pub struct Databases {
+pub(crate) struct Databases {
     /// Keep database 0 in one group for good, with collections, Lua and pub/sub
     #[arg(long)]
     whole: bool,
@@ -71,7 +71,7 @@ pub struct Databases {
 }
 
 impl Databases {
-    pub fn options(self) -> JoinOptions {
+    pub(crate) fn options(self) -> JoinOptions {
         let mut options = JoinOptions::default();
         if self.whole {
             options = options.whole();
@@ -87,7 +87,7 @@ impl Databases {
 }
 
 #[derive(clap::Args)]
-pub struct Leave {
+pub(crate) struct Leave {
     /// The number of the group, as 'kvraft status' shows it, or several as in 1,2
     #[arg(value_name = "GROUP", value_delimiter = ',', required = true)]
     groups: Vec<u32>,
@@ -101,7 +101,7 @@ pub struct Leave {
 
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["slots", "database"])))]
-pub struct Move {
+pub(crate) struct Move {
     /// Slots from 0 to 16383, such as 0-99,200. The command CLUSTER KEYSLOT returns the slot of a
     /// key
     #[arg(value_delimiter = ',', value_parser = parse_slots)]
@@ -130,7 +130,7 @@ fn parse_slots(text: &str) -> Result<Range<Slot>, String> {
         .ok_or_else(|| format!("expected a slot from 0 to {}, or several as in 100-199", SLOTS - 1))
 }
 
-pub fn parse_database(text: &str) -> Result<u8, String> {
+pub(crate) fn parse_database(text: &str) -> Result<u8, String> {
     let text = text.trim().to_ascii_lowercase();
     let number = text.strip_prefix("db").unwrap_or(&text).parse().ok();
     number.filter(|it| *it < DATABASES).ok_or_else(|| {
@@ -146,7 +146,7 @@ impl Store {
 }
 
 /// Prints each group with the slots that it should have.
-pub fn print_plan(plan: &Plan) -> Result<(), String> {
+pub(crate) fn print_plan(plan: &Plan) -> Result<(), String> {
     for group in plan.groups.iter().filter(|it| it.standing == Standing::Stays) {
         let (servers, slots) = (show_servers(&group.servers), target_slots(plan, group.id));
         let servers = if servers.is_empty() { "(has to join again)" } else { &servers };
@@ -197,7 +197,9 @@ fn report(
     }
 }
 
-pub fn join(&Join { ref servers, databases, force, ref change }: &Join) -> Result<(), String> {
+pub(crate) fn join(
+    &Join { ref servers, databases, force, ref change }: &Join,
+) -> Result<(), String> {
     let mut options = databases.options();
     if force {
         options = options.force();
@@ -206,7 +208,7 @@ pub fn join(&Join { ref servers, databases, force, ref change }: &Join) -> Resul
     report(&admin, &admin.join(servers, options).map_err(Error::for_command_line)?, change)
 }
 
-pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), String> {
+pub(crate) fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), String> {
     let admin = store.admin()?;
     let made = if lost { admin.give_up(groups) } else { admin.leave(groups) };
     let made = made.map_err(Error::for_command_line)?;
@@ -243,7 +245,7 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
     Ok(())
 }
 
-pub fn move_slots(Move { slots, database, to, change }: &Move) -> Result<(), String> {
+pub(crate) fn move_slots(Move { slots, database, to, change }: &Move) -> Result<(), String> {
     let admin = change.store.admin()?;
     let made = if database.is_empty() {
         admin.move_slots(slots.clone(), *to)
@@ -260,7 +262,7 @@ pub fn move_slots(Move { slots, database, to, change }: &Move) -> Result<(), Str
     report(&admin, &made, change)
 }
 
-pub fn balance(change: &Change) -> Result<(), String> {
+pub(crate) fn balance(change: &Change) -> Result<(), String> {
     let admin = change.store.admin()?;
     report(&admin, &admin.balance().map_err(Error::for_command_line)?, change)
 }

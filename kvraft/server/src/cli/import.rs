@@ -1,10 +1,10 @@
 //! `kvraft import` copies the keys of a running Redis into a cluster.
 
-use crate::output::warn;
-use crate::transfer::{self, Direction, Estimate, Options};
+use crate::cli::output::warn;
+use crate::cli::transfer::{self, Direction, Estimate, Options};
 use std::process::ExitCode;
 
-pub const EXIT_STATUS: &str = "\
+pub(crate) const EXIT_STATUS: &str = "\
 Exit status:
   0  the cluster has the same keys and values as the source
   1  the import has failed, and can be repeated
@@ -13,7 +13,7 @@ Exit status:
      about writes to the source";
 
 #[derive(clap::Args)]
-pub struct Import {
+pub(crate) struct Import {
     #[arg(
         help = "The Redis to read: HOST:PORT or redis://USER:PASSWORD@HOST:PORT, with rediss:// for TLS. With /DATABASE at the end, only that database is copied, into database 0. Its password can also be in the variable REDISCLI_AUTH, and SSL_CERT_FILE can name its authority"
     )]
@@ -36,7 +36,7 @@ fn parse_bytes(text: &str) -> Result<u64, String> {
     parse_size::parse_size(text.trim()).map_err(|_| "write a size such as 500MB or 2GiB".into())
 }
 
-pub fn run(import: &Import) -> Result<ExitCode, String> {
+pub(crate) fn run(import: &Import) -> Result<ExitCode, String> {
     let Import { source, free_memory, options, .. } = import;
     let estimate = match import {
         Import { estimate: true, .. } => Estimate::Only,

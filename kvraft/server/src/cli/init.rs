@@ -4,12 +4,12 @@
 //! volumes can tell them apart: a Kubernetes Job, which never runs twice, or a file in another
 //! volume. This command runs in such a Job, and checks such files.
 
-use crate::advice;
-use crate::client::parse_addresses;
-use crate::output::print_line;
+use crate::access::Access;
+use crate::cli::advice;
+use crate::cli::client::parse_addresses;
+use crate::cli::output::print_line;
+use crate::serve::{Start, words};
 use kvraft_host::operator::{MembershipClient, Unusable};
-use kvraft_server::access::Access;
-use kvraft_server::serve::{Start, words};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpListener};
@@ -24,7 +24,7 @@ const MARKER: &str = ".kvraft-has-run";
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
-pub struct Init {
+pub(crate) struct Init {
     /// Addresses of all servers
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', value_parser = parse_addresses)]
     #[arg(required = true)]
@@ -40,7 +40,7 @@ pub struct Init {
     access: Access,
 }
 
-pub fn run(Init { servers, listen, remember_in, access }: &Init) -> Result<(), String> {
+pub(crate) fn run(Init { servers, listen, remember_in, access }: &Init) -> Result<(), String> {
     let mut cluster = MembershipClient::new(words(servers));
     cluster.certificates.clone_from(&access.certificates);
     cluster.password = access.password()?;

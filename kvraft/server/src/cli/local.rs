@@ -1,16 +1,16 @@
 //! `kvraft` without a command: runs a cluster on this machine, or several as the groups of a store,
 //! with one process per server.
 
-pub mod folders;
+pub(crate) mod folders;
 
-use crate::admin::{self, Admin, finish};
-use crate::client::{Client, Info, number, role};
-use crate::groups::{Databases, print_plan};
-use crate::output::{print_line, warn};
+use crate::access::Access;
+use crate::admin::{Error, JoinOptions, choose_layout};
+use crate::cli::admin::{self, Admin, finish};
+use crate::cli::client::{Client, Info, number, role};
+use crate::cli::groups::{Databases, print_plan};
+use crate::cli::output::{print_line, warn};
+use crate::serve::{Record, on_stop};
 use folders::{DEFAULT_DATA, changed_list, is_free};
-use kvraft_server::access::Access;
-use kvraft_server::admin::{Error, JoinOptions, choose_layout};
-use kvraft_server::serve::{Record, on_stop};
 use kvraft_store::group::{Membership, Plan};
 use runtime::internal::Identity;
 use std::env;
@@ -28,7 +28,7 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// The cluster that runs without a command.
 #[derive(clap::Args)]
-pub struct Local {
+pub(crate) struct Local {
     /// How many groups to start. Database 0 stays whole, unless you add --split
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     groups: u16,
@@ -65,7 +65,7 @@ struct Server {
     has_failed: bool,
 }
 
-pub fn run(arguments: &Local) -> Result<(), String> {
+pub(crate) fn run(arguments: &Local) -> Result<(), String> {
     if arguments.databases != Databases::default() && arguments.groups == 1 {
         return Err("--whole, --split and --independent-databases need --groups 2 or more".into());
     }

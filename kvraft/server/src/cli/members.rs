@@ -1,17 +1,17 @@
 //! `kvraft add`, `remove`, `shrink` and `lead` change the membership of a cluster while it serves.
 
-use crate::admin::retry;
-use crate::advice;
-use crate::client::{Addresses, Servers, Timeout, number, parse_addresses, role};
-use crate::local::folders::{DEFAULT_DATA, NewServer, next_place};
-use crate::output::print_line;
-use crate::status::Roster;
+use crate::access::Access;
+use crate::cli::admin::retry;
+use crate::cli::advice;
+use crate::cli::client::{Addresses, Servers, Timeout, number, parse_addresses, role};
+use crate::cli::local::folders::{DEFAULT_DATA, NewServer, next_place};
+use crate::cli::output::print_line;
+use crate::cli::status::Roster;
+use crate::serve::words;
 use kvraft_engine::is_same_address;
 use kvraft_host::Member;
 use kvraft_host::operator::client::ClientError;
 use kvraft_host::operator::{AdminError, Delay, MembershipClient, Unusable};
-use kvraft_server::access::Access;
-use kvraft_server::serve::words;
 use runtime::internal::FolderState;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ struct Cluster {
 
 #[derive(clap::Args)]
 #[command(mut_arg("cluster", |it| it.requires("address")))]
-pub struct Add {
+pub(crate) struct Add {
     /// The address of the new server, for clients. Without it, the cluster that 'kvraft' runs on
     /// this machine gets a server
     #[arg(value_name = "HOST:PORT", requires = "folder")]
@@ -49,7 +49,7 @@ pub struct Add {
 }
 
 #[derive(clap::Args)]
-pub struct Chosen {
+pub(crate) struct Chosen {
     /// The number of the server: its place in the first --peers, or what 'kvraft add' has printed
     #[arg(value_name = "N")]
     number: usize,
@@ -60,7 +60,7 @@ pub struct Chosen {
 #[derive(clap::Args)]
 #[command(mut_arg("cluster", |it| it.default_value(None)
     .help("Addresses of the servers to ask, if not those that stay")))]
-pub struct Shrink {
+pub(crate) struct Shrink {
     /// Addresses of all servers that stay. Each must be a voter
     #[arg(value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
     staying: Vec<String>,
@@ -135,7 +135,7 @@ fn access_options(Access { certificates, password_file }: &Access) -> String {
     options
 }
 
-pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(), String> {
+pub(crate) fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(), String> {
     let is_local = address.is_none();
     let NewServer { cluster: client, address, folder } = match (address, folder) {
         (Some(address), Some(folder)) => NewServer {
@@ -181,7 +181,7 @@ pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(),
     )
 }
 
-pub fn remove(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
+pub(crate) fn remove(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
     let client = cluster.client()?;
     // Afterwards, no server knows the address. If none answers, the removal says why.
     let mut members = client.members().unwrap_or_default();
@@ -200,7 +200,7 @@ pub fn remove(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
     Ok(())
 }
 
-pub fn shrink(Shrink { staying, cluster }: &Shrink) -> Result<(), String> {
+pub(crate) fn shrink(Shrink { staying, cluster }: &Shrink) -> Result<(), String> {
     let (named, mut client) = (words(staying), cluster.client()?);
     parse_addresses(&named.join(" "))?;
     if named.is_empty() {
@@ -252,7 +252,7 @@ fn is_at(member: &Member, address: &str) -> bool {
     is_same_address(&member.address, address)
 }
 
-pub fn lead(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
+pub(crate) fn lead(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
     let client = cluster.client()?;
     let result = cluster.call(|| client.lead(*number));
     result.map_err(|why| format!("can't let server {number} lead: {why}"))?;

@@ -4,15 +4,12 @@
 use std::thread;
 use std::time::Duration;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Starts a thread that returns free pages. The allocator itself does that only while others are
 /// requested.
 #[expect(clippy::disallowed_methods, reason = "it runs beside the state machines")]
-pub fn keep_returning() {
+pub(crate) fn keep_returning() {
     // Without the thread, the pages are only returned later.
     let _ = thread::Builder::new().name("memory".into()).spawn(|| {
         loop {

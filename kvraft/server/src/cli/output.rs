@@ -6,11 +6,11 @@ use std::io::{self, ErrorKind, IsTerminal, Write};
 
 /// Prints a line as `println!` does, and returns an error if that fails.
 macro_rules! print_line {
-    ($($text:tt)*) => { $crate::output::print(format_args!($($text)*)) };
+    ($($text:tt)*) => { $crate::cli::output::print(format_args!($($text)*)) };
 }
 pub(crate) use print_line;
 
-pub fn print(line: Arguments<'_>) -> Result<(), String> {
+pub(crate) fn print(line: Arguments<'_>) -> Result<(), String> {
     match writeln!(io::stdout(), "{line}") {
         // For example `head -1` has read enough.
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
@@ -19,13 +19,13 @@ pub fn print(line: Arguments<'_>) -> Result<(), String> {
 }
 
 /// Prints a line for people, if they can still read it.
-pub fn warn(line: &str) {
+pub(crate) fn warn(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
 /// A line on the terminal that shows how far long work is. It is removed at the end.
 #[derive(Default)]
-pub struct Progress {
+pub(crate) struct Progress {
     is_shown: bool,
 }
 
@@ -33,7 +33,7 @@ pub struct Progress {
 const CLEAR_LINE: &str = "\r\x1b[K";
 
 impl Progress {
-    pub fn show(&mut self, text: &str) {
+    pub(crate) fn show(&mut self, text: &str) {
         self.is_shown = io::stderr().is_terminal();
         if self.is_shown {
             let _ = write!(io::stderr(), "{CLEAR_LINE}{text}");

@@ -1,12 +1,12 @@
 //! `kvraft restore` starts a new cluster from a backup, and `kvraft verify` checks that it could.
 //! `kvraft rejoin` prepares a folder for a server that has lost its own.
 
-use crate::output::{Progress, print_line};
-use crate::spool::with_input;
-use crate::transfer::backup::OneDatabase;
+use crate::cli::output::{Progress, print_line};
+use crate::cli::spool::with_input;
+use crate::cli::transfer::backup::OneDatabase;
+use crate::serve::prepare_to_rejoin;
+use crate::{groups_in_backup, restore_group};
 use kvraft_host::operator::backup::{find_groups, states_in_backup};
-use kvraft_server::serve::prepare_to_rejoin;
-use kvraft_server::{groups_in_backup, restore_group};
 use kvraft_store::Store;
 use runtime::{fill_new_folder, internal::FolderState};
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ const THEN_START: &str =
     "Restore the same file for all servers of the new cluster, then start them.";
 
 #[derive(clap::Args)]
-pub struct Restore {
+pub(crate) struct Restore {
     /// The backup, or - for standard input
     file: PathBuf,
     /// A new or empty directory for the data of each server, such as kvraft-data/1 kvraft-data/2
@@ -36,19 +36,19 @@ pub struct Restore {
 }
 
 #[derive(clap::Args)]
-pub struct Verify {
+pub(crate) struct Verify {
     /// The backup, or - for standard input
     file: PathBuf,
 }
 
 #[derive(clap::Args)]
-pub struct Rejoin {
+pub(crate) struct Rejoin {
     /// A new or empty directory for its data
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
 
-pub fn restore(Restore { file, folders, group, one }: &Restore) -> Result<ExitCode, String> {
+pub(crate) fn restore(Restore { file, folders, group, one }: &Restore) -> Result<ExitCode, String> {
     with_input(file, |file| match one.database {
         Some(database) => one.restore(file, database),
         None => restore_file(file, folders, *group).map(|()| ExitCode::SUCCESS),
@@ -67,7 +67,7 @@ fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<
     all.sort_unstable();
     if all.is_empty() && group.is_none_or(|group| group == 1) {
         for folder in folders {
-            kvraft_server::restore(file, folder, Store::default())?;
+            crate::restore(file, folder, Store::default())?;
             print_line!("{}: restored", folder.display())?;
         }
         return print_line!("{THEN_START}");
@@ -101,7 +101,7 @@ fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<
     )
 }
 
-pub fn verify(Verify { file }: &Verify) -> Result<(), String> {
+pub(crate) fn verify(Verify { file }: &Verify) -> Result<(), String> {
     let (keys, lines) = with_input(file, |file| {
         if !file.is_file() {
             return Err(format!("there is no file {}. For a pipe, write -", file.display()));
@@ -135,7 +135,7 @@ fn show_keys(keys: usize) -> String {
     format!("{keys} {}", if keys == 1 { "key" } else { "keys" })
 }
 
-pub fn rejoin(Rejoin { folder }: &Rejoin) -> Result<(), String> {
+pub(crate) fn rejoin(Rejoin { folder }: &Rejoin) -> Result<(), String> {
     if !matches!(FolderState::of(folder), Ok(FolderState::Rejoining)) {
         fill_new_folder(folder, prepare_to_rejoin)
             .map_err(|error| format!("can't prepare {}: {error}", folder.display()))?;

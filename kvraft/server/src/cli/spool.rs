@@ -3,7 +3,7 @@
 //! The writer of a backup goes back in its file, and a reader may need the file once for each
 //! server. Besides, nothing reaches the output before the backup is complete.
 
-use kvraft_server::serve::on_stop;
+use crate::serve::on_stop;
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ const INTERRUPTED: i32 = 130;
 static FOLDERS: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
 /// Lets a signal delete the temporary directory, and end the process.
-pub fn exit_on_signal() -> Result<(), String> {
+pub(crate) fn exit_on_signal() -> Result<(), String> {
     let handled = on_stop(|| {
         for folder in FOLDERS.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             let _ = fs::remove_dir_all(folder);
@@ -28,15 +28,15 @@ pub fn exit_on_signal() -> Result<(), String> {
 }
 
 /// Returns whether a file name stands for standard input or output.
-pub fn is_stream(file: &Path) -> bool {
+pub(crate) fn is_stream(file: &Path) -> bool {
     file == Path::new("-")
 }
 
 /// The name of a file that is deleted with this value, or at a signal.
-pub struct Spool(TempDir);
+pub(crate) struct Spool(TempDir);
 
 impl Spool {
-    pub fn new() -> Result<Self, String> {
+    pub(crate) fn new() -> Result<Self, String> {
         let mut builder = tempfile::Builder::new();
         #[cfg(unix)]
         builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
@@ -52,19 +52,19 @@ impl Spool {
         Ok(Self(folder))
     }
 
-    pub fn for_output() -> Result<Self, String> {
+    pub(crate) fn for_output() -> Result<Self, String> {
         if io::stdout().is_terminal() {
             return Err("a backup isn't text: send the output to a file or a pipe".into());
         }
         Self::new()
     }
 
-    pub fn file(&self) -> PathBuf {
+    pub(crate) fn file(&self) -> PathBuf {
         self.0.path().join("backup")
     }
 
     /// Copies the file to standard output.
-    pub fn send(&self) -> Result<(), String> {
+    pub(crate) fn send(&self) -> Result<(), String> {
         let send = || {
             let mut output = io::stdout().lock();
             io::copy(&mut File::open(self.file())?, &mut output)?;
@@ -75,7 +75,7 @@ impl Spool {
 }
 
 /// Calls a function with a file, or for `-` with a copy of standard input.
-pub fn with_input<T>(
+pub(crate) fn with_input<T>(
     file: &Path,
     read: impl FnOnce(&Path) -> Result<T, String>,
 ) -> Result<T, String> {

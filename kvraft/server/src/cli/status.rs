@@ -11,11 +11,11 @@ mod slots;
 mod table;
 mod users;
 
-pub use roster::Roster;
+pub(crate) use roster::Roster;
 
-use crate::admin::{self, Admin};
-use crate::client::{Failure, Info, Servers, State, has_groups, number};
-use crate::output::{print_line, warn};
+use crate::cli::admin::{self, Admin};
+use crate::cli::client::{Failure, Info, Servers, State, has_groups, number};
+use crate::cli::output::{print_line, warn};
 use cluster::{Cluster, Earlier, Missing, TAKEN_FOR_GROUP};
 use groups::Groups;
 use kvraft_store::group::Group;
@@ -33,7 +33,7 @@ use std::time::{Duration, Instant};
 const MAJORITY_IS_UP: u8 = 3;
 const MAJORITY_IS_MISSING: u8 = 4;
 
-pub const EXIT_STATUS: &str = "\
+pub(crate) const EXIT_STATUS: &str = "\
 Exit status:
   0  a server has answered; with --check or --wait: all servers are up
   1  no server has answered, or a file can't be read
@@ -54,7 +54,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const QUIET: Duration = Duration::from_secs(3);
 
 #[derive(clap::Args)]
-pub struct Status {
+pub(crate) struct Status {
     #[command(flatten)]
     servers: Servers,
     /// Fail unless all servers are up, vote and follow a leader: see the exit status below
@@ -256,7 +256,7 @@ fn warn_of_full_servers(clusters: &[Cluster]) -> bool {
     is_any_full
 }
 
-pub fn run(arguments: &Status) -> Result<ExitCode, String> {
+pub(crate) fn run(arguments: &Status) -> Result<ExitCode, String> {
     let mut admin = admin::connect(&arguments.servers.access)?;
     let (clusters, store) = arguments.wait(&mut admin)?;
     let groups = store
@@ -369,6 +369,6 @@ struct Document<'a> {
 
 /// Returns whether the program of a server is too old for the data of another one. The first
 /// release shows no levels.
-pub fn is_outdated(info: &Info, other: &Info) -> bool {
+pub(crate) fn is_outdated(info: &Info, other: &Info) -> bool {
     number(info, "program_level").unwrap_or(0) < number(other, "folder_level").unwrap_or(0)
 }

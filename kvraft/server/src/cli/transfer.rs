@@ -3,7 +3,7 @@
 //! Both speak the same protocol, so one [`Source`] reads either, and one [`Target`] writes either.
 
 mod address;
-pub mod backup;
+pub(crate) mod backup;
 mod capacity;
 mod changes;
 mod cluster_mode;
@@ -25,23 +25,23 @@ mod tls;
 mod warnings;
 mod wire;
 
-pub use estimate::Estimate;
+pub(crate) use estimate::Estimate;
 
-use crate::client::{Addresses, Timeout};
-use crate::output::warn;
+use crate::access::Access;
+use crate::cli::client::{Addresses, Timeout};
+use crate::cli::output::warn;
 use address::Address;
 use databases::Choice;
-use kvraft_server::access::Access;
 use link::Link;
 use source::Source;
 use std::process::ExitCode;
 use target::Target;
 
-pub use direction::Direction;
+pub(crate) use direction::Direction;
 
 // The options of both commands.
 #[derive(clap::Args)]
-pub struct Options {
+pub(crate) struct Options {
     #[command(flatten)]
     servers: Addresses,
     /// Copy only these databases, and not all. Each keeps its number
@@ -66,7 +66,7 @@ fn parse_number(text: &str) -> Result<u32, String> {
 impl Options {
     /// Reads the address of Redis, which is the source or the target. Prints an error itself,
     /// because one of clap would repeat the password.
-    pub fn redis(&self, text: &str, role: &str) -> Option<Address> {
+    pub(crate) fn redis(&self, text: &str, role: &str) -> Option<Address> {
         match Address::parse(text) {
             Ok(address) if address.database.is_some() && !self.database.is_empty() => {
                 warn(&format!("kvraft: the {role} ends with a database, so leave out --database"));
@@ -78,13 +78,13 @@ impl Options {
     }
 
     /// Returns the addresses of the cluster's servers.
-    pub fn cluster(&self) -> Result<Vec<Address>, String> {
+    pub(crate) fn cluster(&self) -> Result<Vec<Address>, String> {
         Address::all_of_cluster(&self.servers, &self.access)
     }
 }
 
 /// Copies the keys, and prints the report. Redis has one address, and the cluster can have several.
-pub fn run(
+pub(crate) fn run(
     direction: Direction,
     sources: &[Address],
     mut targets: Vec<Address>,

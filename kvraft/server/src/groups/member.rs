@@ -44,7 +44,7 @@ const SPARE_INPUT: usize = 4 * MAX_FRAME;
 const SPARE_LINKS: usize = 32;
 
 /// Takes the commands of a server's clients to the groups that have their keys.
-pub struct Groups {
+pub(crate) struct Groups {
     pub member: Member,
     shared: SharedWithGroups,
     outgoing: Outgoing,
@@ -78,7 +78,11 @@ pub struct Groups {
 impl Groups {
     /// Creates the state for a server that has just started. `servers` are the addresses of its
     /// cluster.
-    pub fn new(shared: Rc<Shared>, links: impl Sockets + 'static, servers: Vec<String>) -> Self {
+    pub(crate) fn new(
+        shared: Rc<Shared>,
+        links: impl Sockets + 'static,
+        servers: Vec<String>,
+    ) -> Self {
         let shared = SharedWithGroups::new(shared);
         let servers = (0..).map(NodeId::new).zip(servers).collect();
         Self {
@@ -179,7 +183,7 @@ impl Groups {
 
 /// The methods of `StoreDispatch` with the same names pass on to these.
 impl Groups {
-    pub fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
+    pub(crate) fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
         self.now = cx.now;
         self.look_at(server);
         if !self.with_input.is_empty() || self.has_lost_link || self.held_until.is_some() {
@@ -226,11 +230,11 @@ impl Groups {
 
     /// Returns whether there is something to do since the last [`advance`](Self::advance).
     #[inline]
-    pub fn has_work(&self, now: Instant) -> bool {
+    pub(crate) fn has_work(&self, now: Instant) -> bool {
         self.shared.has_groups() && self.member.has_work(now)
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         if self.has_work(self.now) {
             return Some(self.now);
         }
@@ -243,7 +247,7 @@ impl Groups {
         times.into_iter().flatten().chain(self.member.next_wakeup()).min()
     }
 
-    pub fn expire_writes(&mut self, server: &mut Server, now: Instant) {
+    pub(crate) fn expire_writes(&mut self, server: &mut Server, now: Instant) {
         for (number, link) in &mut self.incoming {
             link.close("this server was frozen, so the link's requests are past their deadline");
             self.with_output.push(*number);
@@ -252,11 +256,11 @@ impl Groups {
         self.member.expire_writes(server, now);
     }
 
-    pub fn is_ready(&self, server: &Server) -> bool {
+    pub(crate) fn is_ready(&self, server: &Server) -> bool {
         self.invalid.is_none() && (self.is_informed || server.server().disk_level() < group::LEVEL)
     }
 
-    pub fn is_atomic(&self, server: &Server, command: &Command) -> bool {
+    pub(crate) fn is_atomic(&self, server: &Server, command: &Command) -> bool {
         if let Some(group) = membership(server) {
             self.shared.use_groups(group.plan());
         }
@@ -265,7 +269,7 @@ impl Groups {
 
     /// A group that is down for all servers fails no check. Otherwise, a load balancer would take
     /// the other groups away too.
-    pub fn health(&self, server: &Server) -> Health {
+    pub(crate) fn health(&self, server: &Server) -> Health {
         let Condition { is_cut_off, silent, .. } = self.member.condition(self.now);
         let serves_nothing = membership(server)
             .is_some_and(|it| it.plan().wishes.runs().all(|(_, id)| silent.contains(id)));
@@ -283,7 +287,7 @@ impl Groups {
     }
 
     #[rustfmt::skip]
-    pub fn metrics(&self, server: &Server) -> Vec<Metric> {
+    pub(crate) fn metrics(&self, server: &Server) -> Vec<Metric> {
         let (count, ago) = self.shared.cross_slot_commands();
         let condition = self.member.condition(self.now);
         let mut figures = vec![
@@ -323,7 +327,7 @@ impl Groups {
         figures
     }
 
-    pub fn next_output(&mut self) -> Option<Output<'_>> {
+    pub(crate) fn next_output(&mut self) -> Option<Output<'_>> {
         self.outgoing.flush();
         while let Some(number) = self.with_output.pop() {
             if self.incoming.contains_key(&number) {

@@ -13,7 +13,7 @@ use std::time::Duration;
 const LOG: &str = "kvraft_server::member::outgoing";
 
 /// After a link has failed, requests to its server fail at once for this time.
-pub const PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a server may take to accept a link.
 const GREETING_LIMIT: Duration = Duration::from_secs(4);
@@ -27,7 +27,7 @@ const MAX_TRIALS: usize = 64;
 /// The incoming link that has asked whether a server can be reached, and the id of its request.
 type Asker = (usize, u64);
 
-pub enum LinkEvent<'a> {
+pub(crate) enum LinkEvent<'a> {
     Reply(&'a str, Reply),
     /// Requests to this address may be lost.
     Lost(&'a str),
@@ -38,7 +38,7 @@ pub enum LinkEvent<'a> {
     Reached(Asker, Result<(), String>),
 }
 
-pub struct Outgoing {
+pub(crate) struct Outgoing {
     sockets: Box<dyn Sockets>,
     /// Returns the password for a new link. It can change, but not come or go.
     password: Box<dyn Fn() -> Option<String>>,
@@ -70,7 +70,10 @@ struct Link {
 }
 
 impl Outgoing {
-    pub fn new(sockets: Box<dyn Sockets>, password: Box<dyn Fn() -> Option<String>>) -> Self {
+    pub(crate) fn new(
+        sockets: Box<dyn Sockets>,
+        password: Box<dyn Fn() -> Option<String>>,
+    ) -> Self {
         let answers = b"+OK\r\n".repeat(if password().is_some() { 2 } else { 1 });
         let (links, by_address, failures, dropped, refused) = Default::default();
         Self {
@@ -87,7 +90,7 @@ impl Outgoing {
         }
     }
 
-    pub fn ask_as_user(&mut self, now: Instant, id: u64, address: String, request: Vec<u8>) {
+    pub(crate) fn ask_as_user(&mut self, now: Instant, id: u64, address: String, request: Vec<u8>) {
         let socket = self.sockets.open(now, &address, request);
         self.user_requests.add(now, socket, id, address);
     }
@@ -106,7 +109,7 @@ impl Outgoing {
     }
 
     /// Opens a link only to see whether that is possible.
-    pub fn try_to_reach(&mut self, now: Instant, address: &str, asker: Asker) {
+    pub(crate) fn try_to_reach(&mut self, now: Instant, address: &str, asker: Asker) {
         if let Err(why) = host_and_port(address) {
             self.refused.push((asker, why));
         } else if self.links.len() >= self.by_address.len() + MAX_TRIALS {
@@ -117,7 +120,7 @@ impl Outgoing {
     }
 
     /// Adds a request. [`flush`](Self::flush) sends it.
-    pub fn add(&mut self, now: Instant, address: String, request: &Request) {
+    pub(crate) fn add(&mut self, now: Instant, address: String, request: &Request) {
         let number = if let Some(number) = self.by_address.get(&address) {
             *number
         } else if self.failures.get(&address).is_some_and(|(at, _)| now < *at + PAUSE) {
@@ -132,7 +135,7 @@ impl Outgoing {
     }
 
     /// Closes the links at which requests wait, so that these never arrive.
-    pub fn drop_unsent(&mut self) {
+    pub(crate) fn drop_unsent(&mut self) {
         self.links.retain(|number, link| {
             let has_requests = !link.output.is_empty() || link.unsent > 0;
             if has_requests {
@@ -144,7 +147,7 @@ impl Outgoing {
         });
     }
 
-    pub fn flush(&mut self) {
+    pub(crate) fn flush(&mut self) {
         for (number, link) in &mut self.links {
             if link.opening.is_none() && !link.output.is_empty() {
                 self.sockets.send(*number, &std::mem::take(&mut link.output));
@@ -154,7 +157,7 @@ impl Outgoing {
     }
 
     /// Passes on all that has happened.
-    pub fn read(&mut self, now: Instant, mut take: impl FnMut(LinkEvent<'_>)) {
+    pub(crate) fn read(&mut self, now: Instant, mut take: impl FnMut(LinkEvent<'_>)) {
         for (asker, why) in self.refused.drain(..) {
             take(LinkEvent::Reached(asker, Err(why)));
         }
@@ -222,7 +225,7 @@ impl Outgoing {
         self.failures.insert(address, (now, why));
     }
 
-    pub fn next_wakeup(&self, now: Instant) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self, now: Instant) -> Option<Instant> {
         if !self.dropped.is_empty() || !self.refused.is_empty() {
             return Some(now);
         }

@@ -32,25 +32,25 @@ impl Request {
 }
 
 #[derive(Default)]
-pub struct UserRequests {
+pub(crate) struct UserRequests {
     by_socket: BTreeMap<usize, Request>,
     /// Each result follows the id and the address of its request.
     pub results: Vec<(u64, String, Result<String, String>)>,
 }
 
 impl UserRequests {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_socket.is_empty()
     }
 
-    pub fn add(&mut self, now: Instant, socket: usize, id: u64, address: String) {
+    pub(crate) fn add(&mut self, now: Instant, socket: usize, id: u64, address: String) {
         let deadline = now + TIMEOUT;
         let request = Request { id, address, deadline, input: Vec::new(), failure: None };
         self.by_socket.insert(socket, request);
     }
 
     /// Takes what has arrived at a socket, or why it has ended.
-    pub fn receive(&mut self, socket: usize, bytes: Result<&[u8], String>) {
+    pub(crate) fn receive(&mut self, socket: usize, bytes: Result<&[u8], String>) {
         let request = self.by_socket.get_mut(&socket).expect("a socket has a link or a request");
         match bytes {
             Ok(bytes) => request.input.extend(bytes.iter().take(MAX_INPUT - request.input.len())),
@@ -59,7 +59,7 @@ impl UserRequests {
     }
 
     /// Ends the requests that have a result.
-    pub fn finish(&mut self, now: Instant, sockets: &mut dyn Sockets) {
+    pub(crate) fn finish(&mut self, now: Instant, sockets: &mut dyn Sockets) {
         self.by_socket.retain(|socket, request| {
             let Some(result) = request.result(now) else { return true };
             sockets.close(*socket);
@@ -69,7 +69,7 @@ impl UserRequests {
     }
 
     #[inline]
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.by_socket.values().map(|it| it.deadline).min()
     }
 }

@@ -22,7 +22,7 @@ pub fn with_config_file(
 
 impl Start {
     /// Does what [`with_config_file`] does, for the options of this command.
-    pub fn with_config_file(arguments: Vec<OsString>) -> Result<Vec<OsString>, String> {
+    pub(crate) fn with_config_file(arguments: Vec<OsString>) -> Result<Vec<OsString>, String> {
         complete(&Self::command(), arguments, |name| env::var_os(name))
     }
 }

@@ -5,7 +5,7 @@ use kvraft_store::DATABASES;
 use kvraft_store::internal::{DatabaseLimit, Policy};
 
 #[derive(clap::Args, Clone, Debug)]
-pub struct DatabaseLimits {
+pub(crate) struct DatabaseLimits {
     /// Maximum size of a database, such as 1=500MB:allkeys-lru for a cache in database 1.
     ///
     /// At the limit, the policy noeviction refuses writes, and is the default. allkeys-lru deletes
@@ -30,7 +30,7 @@ impl DatabaseLimits {
     }
 
     /// Returns the limits, if they make sense in a store of this size.
-    pub fn get(&self, max_data: usize) -> Result<Vec<DatabaseLimit>, String> {
+    pub(crate) fn get(&self, max_data: usize) -> Result<Vec<DatabaseLimit>, String> {
         let limits = self.all();
         for (at, &DatabaseLimit { database, bytes, .. }) in limits.iter().enumerate() {
             if limits[..at].iter().any(|it| it.database == database) {
@@ -46,7 +46,7 @@ impl DatabaseLimits {
         Ok(limits)
     }
 
-    pub fn warn_of_likely_mistakes(&self, max_data: usize) {
+    pub(crate) fn warn_of_likely_mistakes(&self, max_data: usize) {
         let mut sum: usize = 0;
         for Setting { limit, size } in self.database_limit.iter().flatten() {
             size.warn_if_doubtful(&format!("the --database-limit of database {}", limit.database));
@@ -62,7 +62,7 @@ impl DatabaseLimits {
     }
 
     /// See [`DatabaseLimit::bits`].
-    pub fn bits(&self) -> u64 {
+    pub(crate) fn bits(&self) -> u64 {
         DatabaseLimit::bits(&self.all())
     }
 }

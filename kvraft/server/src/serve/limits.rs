@@ -8,7 +8,7 @@ use std::time::Duration;
 /// Use the same values on all servers: a command meets those of its server and of the leader.
 #[derive(clap::Args, Clone, Copy, Debug)]
 #[expect(clippy::struct_field_names, reason = "they are the names of the options")]
-pub struct CommandLimits {
+pub(crate) struct CommandLimits {
     /// Maximum size of a string, an element or a message, from 8MiB to 256MiB
     #[arg(
         long,
@@ -42,7 +42,7 @@ pub struct CommandLimits {
 }
 
 impl CommandLimits {
-    pub fn get(self) -> Limits {
+    pub(crate) fn get(self) -> Limits {
         Limits::new(self.max_value, self.max_command, self.max_reply, self.max_run_time)
     }
 }

@@ -5,7 +5,7 @@ use clap::builder::{PathBufValueParser, TypedValueParser, ValueParser};
 use std::path::{Path, PathBuf};
 
 /// Lets an argument that is a path take `~` or `$HOME` at its start for the home directory, and
-/// refuse other variables. Pass this to [`clap::Command::mut_args`]. Added in version 0.8.0.
+/// refuse other variables. Pass this to [`clap::Command::mut_args`].
 #[must_use]
 pub fn expand_paths(argument: Arg) -> Arg {
     if argument.get_value_parser().type_id() != ValueParser::path_buf().type_id() {

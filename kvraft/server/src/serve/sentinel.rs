@@ -6,7 +6,7 @@ use runtime::Node;
 use runtime::internal::{add_side_port, safe_client_count};
 
 #[derive(clap::Args, Debug)]
-pub struct FailoverOptions {
+pub(crate) struct FailoverOptions {
     /// The master names that clients with Sentinel settings ask for. Any other is unknown.
     ///
     /// All of them mean the same keys, so give each application its own database.
@@ -39,7 +39,10 @@ pub struct FailoverOptions {
 
 impl FailoverOptions {
     /// Checks the options. Returns a function that applies them on the server's thread.
-    pub fn prepare(&self, node: &mut Node) -> Result<impl FnOnce(&mut Driver) + use<>, String> {
+    pub(crate) fn prepare(
+        &self,
+        node: &mut Node,
+    ) -> Result<impl FnOnce(&mut Driver) + use<>, String> {
         let needs_login = !self.sentinel_without_login;
         let mut side_port = None;
         if let Some(port) = self.sentinel_port {

@@ -31,14 +31,14 @@ fn redis_hint(text: &str) -> Option<String> {
 
 /// A limit that can have any size.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Size {
+pub(crate) struct Size {
     pub bytes: usize,
     /// Why the user may have meant another size.
     doubt: Option<String>,
 }
 
 impl Size {
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let bytes = size(text, 0..=usize::MAX as u64)? as usize;
         let has_unit = text.trim().ends_with(char::is_alphabetic);
         let doubt = if bytes == 0 {
@@ -52,7 +52,7 @@ impl Size {
     }
 
     /// Logs a warning if this value of an option is probably a mistake.
-    pub fn warn_if_doubtful(&self, option: &str) {
+    pub(crate) fn warn_if_doubtful(&self, option: &str) {
         if let Some(doubt) = &self.doubt {
             log::warn!("{option} is {} bytes. {doubt}", self.bytes);
         }

@@ -44,7 +44,7 @@ const KNOWS_CLUSTER: &str = "a cluster has answered before";
     mut_arg("peers", |it| it.required(true).long_help(None)
         .help("Addresses of the servers that the cluster should have, always in the same order")),
 )]
-pub struct Start {
+pub(crate) struct Start {
     #[command(flatten)]
     serve: Serve,
     /// Addresses of further servers, which join the cluster if they are ever started.
@@ -69,10 +69,10 @@ pub struct Start {
 impl Start {
     /// What `kvraft init` sends to each server that connects. A connection alone would prove
     /// nothing, because a proxy can accept it.
-    pub const PERMIT: &[u8; 26] = b"kvraft may found a cluster";
+    pub(crate) const PERMIT: &[u8; 26] = b"kvraft may found a cluster";
 
     /// Runs the server until it is told to stop. `explain` puts an error of the cluster into words.
-    pub fn run(self, explain: fn(&AdminError) -> String) -> Result<(), String> {
+    pub(crate) fn run(self, explain: fn(&AdminError) -> String) -> Result<(), String> {
         logger::install();
         variables::warn_of_unknown(&<Self as clap::CommandFactory>::command());
         let mut starter = Starter::new(self, explain)?;

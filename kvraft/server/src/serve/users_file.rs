@@ -22,7 +22,7 @@ const EXAMPLE: &str = "Each user is a table such as [shop], with passwords = [\"
     \"read\", \"write\" or \"admin\", and perhaps databases = [0, 1]";
 
 /// Reads the users, and starts a thread that keeps them up to date for as long as they are used.
-pub fn watch(file: &Path) -> Result<Arc<CurrentUsers>, String> {
+pub(crate) fn watch(file: &Path) -> Result<Arc<CurrentUsers>, String> {
     let contents = read(file);
     let users = CurrentUsers::new(Users::new(parse_file(file, &contents)?));
     let (file, current) = (file.to_path_buf(), Arc::downgrade(&users));
@@ -33,7 +33,7 @@ pub fn watch(file: &Path) -> Result<Arc<CurrentUsers>, String> {
 }
 
 /// Returns what the rest of a server needs to know of its users.
-pub fn logins(users: &Arc<CurrentUsers>) -> UserLogins {
+pub(crate) fn logins(users: &Arc<CurrentUsers>) -> UserLogins {
     let (all, admins) = (Arc::clone(users), Arc::clone(users));
     UserLogins {
         check: Arc::new(move |password| all.get().log_in(None, password).is_some()),

@@ -5,12 +5,12 @@ use std::env;
 
 const PREFIX: &str = "KVRAFT_";
 
-pub fn name_for(option: &str) -> String {
+pub(crate) fn name_for(option: &str) -> String {
     format!("{PREFIX}{}", option.replace('-', "_").to_uppercase())
 }
 
 /// Refuses a misspelled variable that would leave the store open to all clients.
-pub fn check_no_lost_login(command: &Command) -> Result<(), String> {
+pub(crate) fn check_no_lost_login(command: &Command) -> Result<(), String> {
     let is_for_login =
         |name: &String| ["PAS", "USER"].iter().any(|it| name.to_uppercase().contains(it));
     match unknown(command).into_iter().find(is_for_login) {
@@ -23,7 +23,7 @@ pub fn check_no_lost_login(command: &Command) -> Result<(), String> {
 }
 
 /// Logs a warning for each variable that looks like an option of `command`, but isn't one.
-pub fn warn_of_unknown(command: &Command) {
+pub(crate) fn warn_of_unknown(command: &Command) {
     for name in unknown(command) {
         log::warn!("the variable {name} has no effect: see --help for the options");
     }

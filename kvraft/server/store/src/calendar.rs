@@ -104,7 +104,6 @@ impl Store {
     }
 
     /// Returns the earliest time of day at a stamp, if the stamp's leader has logged one.
-    #[doc(hidden)]
     #[inline]
     pub fn time_of_day(&self, stamp: Stamp) -> Option<Duration> {
         Some(self.calendar?.at(stamp)?.earliest)

@@ -187,22 +187,22 @@ impl Eq for ExecutorLink {}
 
 impl ExecutorLink {
     /// Returns the link to a server that executes calls.
-    pub fn present() -> Self {
+    pub(crate) fn present() -> Self {
         Self { is_present: true, ..Self::default() }
     }
 
-    pub fn policy(&self, database: u8) -> Policy {
+    pub(crate) fn policy(&self, database: u8) -> Policy {
         self.policies.get(&database).copied().unwrap_or_default()
     }
 
     /// Replaces all notifications by the fact that some are missing.
-    pub fn on_gap(&mut self) {
+    pub(crate) fn on_gap(&mut self) {
         let gap = Notifications { has_gap: true, ..Notifications::default() };
         self.notifications = Some(Box::new(gap));
     }
 
     /// Notes that a database has come or gone.
-    pub fn on_move(&mut self) {
+    pub(crate) fn on_move(&mut self) {
         if self.is_present {
             self.notifications.get_or_insert_default().has_move = true;
         }
@@ -210,7 +210,7 @@ impl ExecutorLink {
 
     /// Notes what the server's clients may wait for among the effects of an entry. With groups,
     /// `number` is that of the database's last message before them.
-    pub fn on_effects(&mut self, database: u8, effects: &[Effect], mut number: Option<u64>) {
+    pub(crate) fn on_effects(&mut self, database: u8, effects: &[Effect], mut number: Option<u64>) {
         if !self.is_present {
             return;
         }
@@ -237,7 +237,7 @@ impl ExecutorLink {
     }
 
     #[inline]
-    pub fn take_notifications(&mut self, wants_keys: bool) -> Option<Box<Notifications>> {
+    pub(crate) fn take_notifications(&mut self, wants_keys: bool) -> Option<Box<Notifications>> {
         self.wants_keys = wants_keys;
         self.notifications.take()
     }

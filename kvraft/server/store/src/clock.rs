@@ -19,7 +19,7 @@ pub fn counts_from(stamp: Stamp) -> Option<Duration> {
 /// A [`ClusterClock`] that can go on under a leader that has led for a while.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Clock {
+pub(crate) struct Clock {
     clock: ClusterClock,
     /// For how long the leader of the last stamp had led when the clock came from another cluster.
     /// A snapshot has it in another place.
@@ -29,7 +29,7 @@ pub struct Clock {
 
 impl Clock {
     /// See [`ClusterClock::advance`].
-    pub fn advance(&mut self, stamp: Stamp) -> Duration {
+    pub(crate) fn advance(&mut self, stamp: Stamp) -> Duration {
         if !self.offset.is_zero() && stamp.term() > self.clock.last_stamp().term() {
             self.offset = Duration::ZERO;
         }
@@ -37,27 +37,27 @@ impl Clock {
     }
 
     #[inline]
-    pub fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.clock.now()
     }
 
     /// See [`ClusterClock::at`].
-    pub fn at(&self, stamp: Stamp) -> Duration {
+    pub(crate) fn at(&self, stamp: Stamp) -> Duration {
         self.clone().advance(stamp)
     }
 
-    pub fn for_new_cluster(&self) -> Self {
+    pub(crate) fn for_new_cluster(&self) -> Self {
         Self { clock: self.clock.for_new_cluster(), offset: Duration::ZERO }
     }
 
     /// Returns the stamp that the present time belongs to.
-    pub fn last_stamp(&self) -> Stamp {
+    pub(crate) fn last_stamp(&self) -> Stamp {
         let stamp = self.clock.last_stamp();
         Stamp::new(stamp.term(), stamp.led_for().saturating_add(self.offset))
     }
 
     /// Advances to the time of a stamp, and further if less than `passed` goes by in that way.
-    pub fn catch_up(&mut self, stamp: Stamp, passed: Duration) {
+    pub(crate) fn catch_up(&mut self, stamp: Stamp, passed: Duration) {
         let least = self.now().saturating_add(passed);
         let missed = least.saturating_sub(self.advance(stamp));
         self.clock.skip(missed);
@@ -65,7 +65,7 @@ impl Clock {
 
     /// Goes on from the time of another cluster's clock, at the moment of a stamp. Without the
     /// offset, a leader that has led for ten days would add these.
-    pub fn resume(&mut self, now: Duration, stamp: Stamp) {
+    pub(crate) fn resume(&mut self, now: Duration, stamp: Stamp) {
         let mut clock = ClusterClock::default();
         clock.skip(now);
         clock.advance(Stamp::new(stamp.term(), Duration::ZERO));

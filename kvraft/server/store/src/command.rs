@@ -203,17 +203,21 @@ pub enum Command {
         stamp: Stamp,
     },
     /// A request for the leader, perhaps in an `All` or a `When`. It is never logged.
-    #[doc(hidden)]
     Call(Call),
     /// What the leader logs in place of a request with calls. It is never a request.
-    #[doc(hidden)]
-    Done { effects: Vec<Effect>, reply: Response, stamp: Stamp },
+    Done {
+        /// What the request has changed.
+        effects: Vec<Effect>,
+        /// Its response.
+        reply: Response,
+        /// When the leader has run it.
+        stamp: Stamp,
+    },
     /// A request for the leader, or a `Done`, beyond the fixed limits. No command can contain it.
-    #[doc(hidden)]
     Large(Box<Command>),
     /// Does a command in a numbered database, with the same response. All other commands use
     /// database 0. Only a [`GroupOp::Client`] can contain it, and only a
-    /// [large](super::Store::large) store takes it. Added in version 0.5.0.
+    /// [large](super::Store::large) store takes it.
     In {
         /// The number of the database, below [`DATABASES`](super::DATABASES).
         database: u8,
@@ -221,8 +225,12 @@ pub enum Command {
         command: Box<Command>,
     },
     /// Tells the time of day at a stamp: see `calendar.rs`. It is never a request.
-    #[doc(hidden)]
-    TimeOfDay { time: TimeOfDay, stamp: Stamp },
+    TimeOfDay {
+        /// The time of day.
+        time: TimeOfDay,
+        /// The moment to which it belongs.
+        stamp: Stamp,
+    },
 }
 
 /// The time since 1970, as far as the clocks of a majority confirm it.

@@ -164,30 +164,30 @@ pub(super) struct Extras {
 
 impl Databases {
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.further.is_empty()
     }
 
     #[inline(never)]
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.further.values().map(Values::size).sum()
     }
 
     #[inline]
-    pub fn is_served(&self, number: u8) -> bool {
+    pub(crate) fn is_served(&self, number: u8) -> bool {
         number < DATABASES && self.unserved & (1 << number) == 0
     }
 
-    pub fn set_served(&mut self, number: u8, is_served: bool) {
+    pub(crate) fn set_served(&mut self, number: u8, is_served: bool) {
         self.unserved &= !(1 << number);
         self.unserved |= u64::from(!is_served) << number;
     }
 
-    pub fn extras(&self, number: u8) -> Extras {
+    pub(crate) fn extras(&self, number: u8) -> Extras {
         self.extras.get(&number).copied().unwrap_or_default()
     }
 
-    pub fn extras_mut(&mut self, number: u8) -> &mut Extras {
+    pub(crate) fn extras_mut(&mut self, number: u8) -> &mut Extras {
         self.extras.entry(number).or_default()
     }
 
@@ -209,7 +209,7 @@ impl Databases {
     }
 
     /// Tells the time to the databases that the group serves.
-    pub fn tick(&mut self, tick: &Command) {
+    pub(crate) fn tick(&mut self, tick: &Command) {
         for (number, values) in &mut self.further {
             if self.unserved & (1 << number) == 0 {
                 values.apply(tick);
@@ -218,19 +218,19 @@ impl Databases {
     }
 
     /// Frees some removed keys and rows. Returns false if there were none.
-    pub fn free_garbage(&mut self) -> bool {
+    pub(crate) fn free_garbage(&mut self) -> bool {
         self.further.values_mut().any(Values::free_garbage)
     }
 
     /// Returns the next part of the first database that isn't wholly saved.
-    pub fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
+    pub(crate) fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
         self.further.iter_mut().find_map(|(number, values)| {
             Some([&DATABASE_MARK[..], &[*number], &values.next_part(min_bytes)?].concat())
         })
     }
 
     /// Loads what follows the mark of a part.
-    pub fn load_part(&mut self, part: &[u8]) -> Result<(), labgob::Error> {
+    pub(crate) fn load_part(&mut self, part: &[u8]) -> Result<(), labgob::Error> {
         let invalid = || labgob::Error::Invalid("a part belongs to an unknown database".into());
         let (number, part) = part.split_first().ok_or_else(invalid)?;
         self.further.get_mut(number).ok_or_else(invalid)?.load_part(part)
@@ -252,7 +252,7 @@ pub(super) struct Heads {
 }
 
 impl Heads {
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         if let Some(calendar) = &self.calendar {
             labgob::encode_into(&([NO_NUMBER; 3], calendar), &mut bytes);
@@ -267,7 +267,7 @@ impl Heads {
     }
 
     /// Returns the heads at the beginning of a first part, and the bytes after them.
-    pub fn decode(mut part: &[u8]) -> Result<(Self, &[u8]), labgob::Error> {
+    pub(crate) fn decode(mut part: &[u8]) -> Result<(Self, &[u8]), labgob::Error> {
         let mut heads = Self::default();
         if let [NO_NUMBER, NO_NUMBER, NO_NUMBER, rest @ ..] = part {
             let calendar;
@@ -288,14 +288,14 @@ impl Heads {
     }
 
     /// Adds database 1, unless there are further databases or groups with whole ones.
-    pub fn enable_databases(&mut self) {
+    pub(crate) fn enable_databases(&mut self) {
         if self.further.is_empty() && self.extras.is_empty() {
             self.further.insert(1, Head::default());
         }
     }
 
     /// Detaches the clocks from the cluster that saved them. `first` is the head of database 0.
-    pub fn detach(&mut self, first: Option<&mut Head>) {
+    pub(crate) fn detach(&mut self, first: Option<&mut Head>) {
         let further = self.further.iter_mut().map(|(number, head)| (*number, head));
         let mut clocks = Vec::new();
         for (number, head) in first.map(|head| (0, head)).into_iter().chain(further) {

@@ -56,7 +56,6 @@ use labrpc::Rng;
 use std::ops::Range;
 use std::time::Duration;
 
-#[doc(hidden)]
 impl Store {
     /// Creates a [large](Self::large) store whose server executes calls. Other stores refuse them.
     pub fn with_executor(max_data: usize) -> Self {
@@ -184,7 +183,6 @@ impl Store {
     }
 }
 
-#[doc(hidden)]
 impl Values {
     /// Returns how many keys have hashes, lists or other collections, also if they have just
     /// expired.

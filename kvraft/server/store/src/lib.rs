@@ -33,7 +33,6 @@ mod databases;
 mod encodings;
 pub mod group;
 pub mod handover;
-#[doc(hidden)]
 pub mod internal;
 mod large;
 mod limited;

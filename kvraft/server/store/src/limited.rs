@@ -28,7 +28,6 @@ impl DatabaseLimit {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Limits some databases of a new store. Its executor needs the same limits.
     #[must_use]

@@ -96,7 +96,7 @@ enum Effect {
 
 impl<'a> Scope<'a> {
     /// Iterates over the keys that the command itself names.
-    pub fn keys(self) -> impl Iterator<Item = &'a Bytes> {
+    pub(crate) fn keys(self) -> impl Iterator<Item = &'a Bytes> {
         let (key, expected, versions): (_, &[_], &[_]) = match self {
             Self::Key(key) => (Some(key), &[], &[]),
             Self::Commands { expected, versions, .. } => (None, expected, versions),
@@ -108,7 +108,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Returns the commands in the command.
-    pub fn commands(self) -> &'a [Command] {
+    pub(crate) fn commands(self) -> &'a [Command] {
         match self {
             Self::Commands { commands, .. } => commands,
             Self::Group(op) => op.command().map_or(&[], slice::from_ref),
@@ -210,7 +210,6 @@ impl Command {
 
     /// Does what [`stamp`](Self::stamp) does. With the time of day at that stamp, it also lets a
     /// TTL that [counts from another time](crate::counting_from) count from now.
-    #[doc(hidden)]
     pub fn stamp_at(&mut self, now: Stamp, time_of_day: Option<Duration>) {
         let (stamp, commands): (_, &mut [_]) = match self {
             Self::SetFor { stamp, expires, .. } | Self::Expire { stamp, expires, .. } => {
@@ -406,7 +405,6 @@ impl Command {
 }
 
 // What only `kvraft-redis` and `kvraft-groups` need: see `internal`.
-#[doc(hidden)]
 impl Command {
     /// Returns whether only a leader can run the command: it is a [`Call`], contains one, or is
     /// large.

@@ -52,12 +52,12 @@ pub(super) struct Garbage(Vec<Arc<[Rows]>>);
 
 impl Garbage {
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Keeps a branch for later. A single leaf is freed at once.
-    pub fn add(&mut self, rows: Rows) {
+    pub(crate) fn add(&mut self, rows: Rows) {
         if let Node::Branch(children) = rows.node {
             self.0.push(children);
         }
@@ -65,7 +65,7 @@ impl Garbage {
 
     /// Frees this many branches, with their leaves.
     #[inline]
-    pub fn free(&mut self, branches: usize) {
+    pub(crate) fn free(&mut self, branches: usize) {
         for _ in 0..branches {
             let Some(mut children) = self.0.pop() else { return };
             // If another tree shares the branch, dropping it here only lowers its count.

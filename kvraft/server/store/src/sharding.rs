@@ -49,7 +49,6 @@ mod contacts;
 mod delivered;
 mod encodings;
 mod failure_detector;
-#[doc(hidden)]
 pub mod internal;
 mod message;
 mod mover;

@@ -41,7 +41,7 @@ pub(super) struct FirstPart<'a> {
 
 impl<'a> FirstPart<'a> {
     /// Begins a snapshot. The later parts will have the keys as they are now.
-    pub fn freeze(store: &'a mut Store) -> Self {
+    pub(crate) fn freeze(store: &'a mut Store) -> Self {
         let heads = store.freeze_databases();
         let mut head = store.values.head();
         if store.stage != Stage::Alone {
@@ -55,7 +55,7 @@ impl<'a> FirstPart<'a> {
         }
     }
 
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut part = self.heads.encode();
         labgob::encode_into(&*self.sessions, &mut part);
         if let Some(head) = &self.head {
@@ -65,7 +65,7 @@ impl<'a> FirstPart<'a> {
         part
     }
 
-    pub fn decode(part: &[u8]) -> Result<Self, labgob::Error> {
+    pub(crate) fn decode(part: &[u8]) -> Result<Self, labgob::Error> {
         let (heads, rest) = Heads::decode(part)?;
         let (sessions, rest) = labgob::decode_prefix(rest)?;
         let (head, stage) = if rest.is_empty() {
@@ -78,7 +78,7 @@ impl<'a> FirstPart<'a> {
     }
 
     /// Detaches the clocks and the group from the cluster that saved them.
-    pub fn for_new_cluster(mut self) -> Self {
+    pub(crate) fn for_new_cluster(mut self) -> Self {
         self.heads.detach(self.head.as_mut());
         if let Stage::Member(membership) = self.stage.to_mut() {
             membership.detach();
@@ -87,7 +87,7 @@ impl<'a> FirstPart<'a> {
     }
 
     /// Replaces the state of a store. It has no keys until it loads the later parts.
-    pub fn load_into(self, store: &mut Store) {
+    pub(crate) fn load_into(self, store: &mut Store) {
         store.sessions = self.sessions.into_owned();
         store.begin_to_load_databases(self.head.unwrap_or_default(), self.heads);
         store.executor.on_gap();
@@ -96,7 +96,6 @@ impl<'a> FirstPart<'a> {
 }
 
 // For backups. They are inline, so that only programs that use them compile them.
-#[doc(hidden)]
 impl Store {
     /// Creates database 1, as `DATABASES ENABLE` does.
     #[inline]

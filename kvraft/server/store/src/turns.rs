@@ -31,7 +31,7 @@ pub fn ask_for_turn(keys: &BTreeSet<Bytes>, length: Duration) -> Command {
 
 /// Returns the first turn for which a request that watches keys asks.
 #[inline]
-pub fn asked_turn(request: &Command) -> Option<Ask> {
+pub(crate) fn asked_turn(request: &Command) -> Option<Ask> {
     let Command::All(commands) = request else { return None };
     commands.windows(2).find_map(|pair| {
         let [Command::Watch { .. }, next] = pair else { return None };
@@ -42,7 +42,7 @@ pub fn asked_turn(request: &Command) -> Option<Ask> {
 }
 
 /// Returns whether a command has a transaction that depends on watched keys.
-pub fn compares_versions(command: &Command) -> bool {
+pub(crate) fn compares_versions(command: &Command) -> bool {
     match command {
         Command::When { versions, .. } => !versions.is_empty(),
         Command::All(commands) => commands.iter().any(compares_versions),
@@ -52,7 +52,7 @@ pub fn compares_versions(command: &Command) -> bool {
 
 /// Returns whether a command may change a watched key. It misses the keys that a script doesn't
 /// get as arguments.
-pub fn disturbs(command: &Command, claim: &dyn Claim) -> bool {
+pub(crate) fn disturbs(command: &Command, claim: &dyn Claim) -> bool {
     let keys = keys_of(claim);
     match (command, command.scope()) {
         (Command::Watch { .. }, _) => false,

@@ -268,7 +268,6 @@ impl Values {
     }
 
     /// Returns the [size](Self::size) without the keys that have expired, but aren't freed yet.
-    /// Added in version 0.7.0.
     #[inline]
     pub fn live_size(&self) -> usize {
         self.size - self.deadlines.expired().bytes

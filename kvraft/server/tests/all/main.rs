@@ -1,6 +1,8 @@
 //! Tests of clients' connections without sockets, and a few of real servers. `../slow` has the
 //! other tests of real servers.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod answers;
 mod erasure;
 mod frontend;

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 
 /// Runs the program `kvraft` for the store.
-pub struct Admin {
+pub(crate) struct Admin {
     program: PathBuf,
     /// The file with all commands and their output.
     pub log: PathBuf,
@@ -36,7 +36,7 @@ pub struct Admin {
 
 impl Admin {
     /// Returns the program that the user has named, or else the `kvraft` beside this program.
-    pub fn find_program(named: Option<&Path>) -> Result<PathBuf, String> {
+    pub(crate) fn find_program(named: Option<&Path>) -> Result<PathBuf, String> {
         let beside = || std::env::current_exe().map(|it| it.with_file_name("kvraft"));
         let program = named.map_or_else(beside, |it| Ok(it.into())).map_err(|it| it.to_string())?;
         match Command::new(&program).arg("--version").output() {
@@ -48,7 +48,7 @@ impl Admin {
         }
     }
 
-    pub fn new(program: PathBuf, folder: &Path, groups: &Groups) -> Self {
+    pub(crate) fn new(program: PathBuf, folder: &Path, groups: &Groups) -> Self {
         let groups = groups.all.iter().map(|it| (it.peers(), it.addresses().to_vec())).collect();
         let (version, last_number, longest_wait) = Default::default();
         Self {
@@ -62,12 +62,12 @@ impl Admin {
     }
 
     /// Returns the addresses by which commands name a group.
-    pub fn peers(&self, group: usize) -> &str {
+    pub(crate) fn peers(&self, group: usize) -> &str {
         &self.groups[group].0
     }
 
     /// Returns the index of each group that answers, with its number in the store. That is 0 if it has left.
-    pub fn numbers(&self) -> impl Iterator<Item = (usize, u64)> {
+    pub(crate) fn numbers(&self) -> impl Iterator<Item = (usize, u64)> {
         let number = |server: &Address| server.figure(GROUP_FIGURES, "group", QUESTION_LIMIT);
         let groups = self.groups.iter().enumerate();
         groups.filter_map(move |(group, (_, all))| Some((group, all.iter().find_map(number)?)))
@@ -93,7 +93,7 @@ impl Admin {
     ///
     /// # Errors
     /// If it ends otherwise than with success or an error message, for example with a panic.
-    pub fn run(&self, words: &[String], is_late: impl Fn() -> bool) -> Result<bool, String> {
+    pub(crate) fn run(&self, words: &[String], is_late: impl Fn() -> bool) -> Result<bool, String> {
         let line = format!("kvraft {}", words.join(" "));
         let run = || -> io::Result<_> {
             let mut log = File::options().create(true).append(true).open(&self.log)?;
@@ -115,7 +115,12 @@ impl Admin {
     }
 
     /// Lets a group join while there are no faults. Repeats that for up to `limit`, because servers may have just started.
-    pub fn join(&self, group: usize, groups: &mut Groups, limit: Duration) -> Result<(), String> {
+    pub(crate) fn join(
+        &self,
+        group: usize,
+        groups: &mut Groups,
+        limit: Duration,
+    ) -> Result<(), String> {
         let words = ["join", self.peers(group), "--split", "--store", self.member()];
         let words = words.map(String::from);
         let end = Instant::now() + limit;
@@ -134,7 +139,7 @@ impl Admin {
     ///
     /// # Errors
     /// If no slot arrives for long, or one of the fixed keys is missing.
-    pub fn wait_for_rest(
+    pub(crate) fn wait_for_rest(
         &self,
         fixed_keys: &FixedKeys,
         groups: &mut Groups,

@@ -26,10 +26,10 @@ const LARGE_VALUE: u64 = 64 << 10;
 
 /// How long a client waits for an answer. Servers answer after 3 s at the latest, unless they are
 /// paused.
-pub const LIMITS: Range<Duration> = Duration::from_millis(200)..Duration::from_secs(8);
+pub(crate) const LIMITS: Range<Duration> = Duration::from_millis(200)..Duration::from_secs(8);
 
 /// What all clients of a round share.
-pub struct Round {
+pub(crate) struct Round {
     pub seed: u64,
     /// The number of the round. Each has keys of its own, which don't exist at first.
     pub number: u64,
@@ -45,7 +45,7 @@ pub struct Round {
 
 /// Why a client can't go on as before.
 #[derive(Debug)]
-pub enum Trouble {
+pub(crate) enum Trouble {
     /// The connection was lost, or the answer takes too long.
     Lost,
     /// An answer is wrong.
@@ -68,13 +68,13 @@ impl From<String> for Trouble {
 }
 
 /// Operations that were sent, and have no answers yet.
-pub struct Sent<'a> {
+pub(crate) struct Sent<'a> {
     round: &'a Round,
     operations: Vec<(OperationId, KvOp)>,
 }
 
 impl Round {
-    pub fn new(seed: u64, number: u64, groups: &Groups, has_slow_links: bool) -> Self {
+    pub(crate) fn new(seed: u64, number: u64, groups: &Groups, has_slow_links: bool) -> Self {
         // Clients write large values as fast as the links allow, so no server could catch up.
         let has_large_keys = Rng::stream(seed, [1, number, 0]).chance(1, 2) && !has_slow_links;
         Self {
@@ -91,32 +91,32 @@ impl Round {
     }
 
     /// Ends the round because an answer is wrong, or a server has failed.
-    pub fn fail(&self, why: String) {
+    pub(crate) fn fail(&self, why: String) {
         self.failure.get_or_init(|| why);
         self.is_over.store(true, Ordering::Relaxed);
     }
 
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.is_over.load(Ordering::Relaxed)
     }
 
     /// Returns the first failure that was noticed.
-    pub fn failure(&self) -> Option<String> {
+    pub(crate) fn failure(&self) -> Option<String> {
         self.failure.get().cloned()
     }
 
-    pub fn keys(&self) -> Vec<String> {
+    pub(crate) fn keys(&self) -> Vec<String> {
         let others = ["twin-a", "twin-b", "counter", "lock"].map(|name| self.key(name));
         self.single_keys().into_iter().chain(others).collect()
     }
 
     /// Returns the keys that clients use all the time.
-    pub fn busy_keys(&self) -> Vec<String> {
+    pub(crate) fn busy_keys(&self) -> Vec<String> {
         self.keys().into_iter().filter(|key| !key.contains("large")).collect()
     }
 
     /// Deletes all keys through one server. Returns whether it has answered.
-    pub fn delete_all(&self, server: &Address) -> Result<bool, Trouble> {
+    pub(crate) fn delete_all(&self, server: &Address) -> Result<bool, Trouble> {
         let keys = self.keys();
         let command: Vec<_> = ["DEL"].into_iter().chain(keys.iter().map(|key| &**key)).collect();
         Ok(matches!(Connection::open(server, LIMITS.end)?.ask(&command)?, Reply::Integer(_)))
@@ -162,7 +162,7 @@ impl Round {
     }
 
     /// Reads all keys from one server. Returns whether it has answered.
-    pub fn read_all(&self, server: &Address) -> Result<bool, Trouble> {
+    pub(crate) fn read_all(&self, server: &Address) -> Result<bool, Trouble> {
         let connection = &mut Connection::open(server, LIMITS.end)?;
         let reads = self.single_keys().into_iter().map(KvOp::get).collect();
         let is_answered = self.send(0, connection, reads, false)?.receive(connection)?;
@@ -170,7 +170,7 @@ impl Round {
     }
 
     /// Writes through one server, and reads. Returns whether it has answered. `value` must be unique.
-    pub fn write(&self, server: &Address, value: String) -> Result<bool, Trouble> {
+    pub(crate) fn write(&self, server: &Address, value: String) -> Result<bool, Trouble> {
         let connection = &mut Connection::open(server, LIMITS.end)?;
         let key = self.key("0");
         let operations = vec![KvOp::append(&*key, value), KvOp::get(key)];
@@ -179,7 +179,7 @@ impl Round {
 
     /// Sends reads to a paused server, and calls `resume`. If the server led before the pause, it must
     /// notice that it doesn't any more. Otherwise it answers with old values.
-    pub fn read_after_pause<'scope>(
+    pub(crate) fn read_after_pause<'scope>(
         &'scope self,
         scope: &'scope Scope<'scope, '_>,
         server: &Address,
@@ -284,7 +284,7 @@ struct Session {
 }
 
 /// A client that does one random thing after the other.
-pub struct Client<'a> {
+pub(crate) struct Client<'a> {
     id: u64,
     round: &'a Round,
     rng: Rng,
@@ -296,14 +296,14 @@ pub struct Client<'a> {
 }
 
 impl<'a> Client<'a> {
-    pub fn new(id: u64, round: &'a Round) -> Self {
+    pub(crate) fn new(id: u64, round: &'a Round) -> Self {
         let unfilled = 0..if id == 1 && round.has_large_keys { LARGE_KEYS } else { 0 };
         let rng = Rng::stream(round.seed, [1, round.number, id]);
         Self { id, round, rng, written: 0, unfilled, session: None }
     }
 
     /// Uses random servers until the round is over.
-    pub fn run(mut self) {
+    pub(crate) fn run(mut self) {
         while !self.round.is_over() {
             let server = self.rng.pick(&self.round.servers).expect("there are servers");
             let Ok(mut connection) = Connection::open(server, self.rng.duration(&LIMITS)) else {

@@ -12,7 +12,7 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(1);
 
 /// An answer of the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
+pub(crate) enum Reply {
     Status(String),
     Error(String),
     Integer(i64),
@@ -42,7 +42,7 @@ impl Reply {
     }
 
     /// Returns all values that aren't null, also those in nested arrays.
-    pub fn texts(&self) -> Vec<&str> {
+    pub(crate) fn texts(&self) -> Vec<&str> {
         match self {
             Self::Value(Some(text)) => vec![text],
             Self::Array(parts) => parts.iter().flat_map(Self::texts).collect(),
@@ -53,7 +53,7 @@ impl Reply {
 
 /// How to reach a server.
 #[derive(Clone, Debug)]
-pub struct Address {
+pub(crate) struct Address {
     pub socket: SocketAddr,
     /// The folder with the certificates, if the servers use TLS.
     pub certificates: Option<PathBuf>,
@@ -61,7 +61,7 @@ pub struct Address {
 
 impl Address {
     /// Asks the server for a number in a section of `INFO`, and waits up to `limit`.
-    pub fn figure(&self, section: &str, name: &str, limit: Duration) -> Option<u64> {
+    pub(crate) fn figure(&self, section: &str, name: &str, limit: Duration) -> Option<u64> {
         let info = Connection::open(self, limit).and_then(|mut it| it.ask(&["INFO", section]));
         let Ok(Reply::Value(Some(text))) = info else { return None };
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
@@ -73,12 +73,12 @@ trait Stream: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Stream for T {}
 
-pub struct Connection(BufReader<Box<dyn Stream>>);
+pub(crate) struct Connection(BufReader<Box<dyn Stream>>);
 
 impl Connection {
     /// Connects to a server. Later, [`receive`](Connection::receive) fails if nothing arrives within
     /// `limit`.
-    pub fn open(server: &Address, limit: Duration) -> io::Result<Self> {
+    pub(crate) fn open(server: &Address, limit: Duration) -> io::Result<Self> {
         let socket = TcpStream::connect_timeout(&server.socket, CONNECT_LIMIT)?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(limit))?;
@@ -93,7 +93,7 @@ impl Connection {
     }
 
     /// Sends commands together.
-    pub fn send(&mut self, commands: &[Vec<&str>]) -> io::Result<()> {
+    pub(crate) fn send(&mut self, commands: &[Vec<&str>]) -> io::Result<()> {
         let mut text = String::new();
         for command in commands {
             let _ = write!(text, "*{}\r\n", command.len());
@@ -106,17 +106,17 @@ impl Connection {
     }
 
     /// Returns whether the limit passes before anything arrives. The connection stays usable.
-    pub fn stays_silent(&mut self) -> bool {
+    pub(crate) fn stays_silent(&mut self) -> bool {
         self.0.fill_buf().is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 
     /// Waits for the next answer.
-    pub fn receive(&mut self) -> io::Result<Reply> {
+    pub(crate) fn receive(&mut self) -> io::Result<Reply> {
         Reply::from_resp(resp::Reply::read(&mut self.0)?)
     }
 
     /// Sends one command and waits for the answer.
-    pub fn ask(&mut self, command: &[&str]) -> io::Result<Reply> {
+    pub(crate) fn ask(&mut self, command: &[&str]) -> io::Result<Reply> {
         self.send(&[command.to_vec()])?;
         self.receive()
     }

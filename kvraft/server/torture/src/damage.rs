@@ -21,7 +21,7 @@ type Contents = (Vec<u8>, Vec<u8>, u64, Vec<Vec<u8>>);
 ///
 /// # Errors
 /// If a journal opens without all its contents, or is refused without saying which file is damaged.
-pub fn check(
+pub(crate) fn check(
     data: &Path,
     copy: &Path,
     options: JournalOptions,
@@ -59,7 +59,7 @@ pub fn check(
 }
 
 /// Damages a file with parts of a snapshot, if there is one.
-pub fn damage_snapshot(data: &Path, rng: &mut Rng) -> Result<(), String> {
+pub(crate) fn damage_snapshot(data: &Path, rng: &mut Rng) -> Result<(), String> {
     let failed = |error| format!("can't damage files in {}: {error}", data.display());
     let entries: Vec<_> = fs::read_dir(data).and_then(Iterator::collect).map_err(failed)?;
     let mut files: Vec<_> = entries.iter().map(fs::DirEntry::path).collect();

@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// The size of a disk. A group must have room for the slots of all groups.
-pub const BYTES: u64 = 144 << 20;
+pub(crate) const BYTES: u64 = 144 << 20;
 
 /// Shuts file systems down without writing anything more, with `EXT4_IOC_SHUTDOWN`. Rust could only do
 /// that with unsafe code.
@@ -40,7 +40,7 @@ enum State {
 }
 
 /// The disk of a server.
-pub struct Disk {
+pub(crate) struct Disk {
     image: PathBuf,
     folder: PathBuf,
     state: State,
@@ -50,7 +50,7 @@ pub struct Disk {
 
 impl Disk {
     /// Creates an empty disk in the file `image`, and mounts it at `folder`.
-    pub fn new(image: PathBuf, bytes: u64, folder: &Path) -> Result<Self, String> {
+    pub(crate) fn new(image: PathBuf, bytes: u64, folder: &Path) -> Result<Self, String> {
         let create = || {
             fs::create_dir_all(folder)?;
             File::create(&image)?.set_len(bytes)
@@ -68,7 +68,7 @@ impl Disk {
     }
 
     /// Writes some of what isn't synced, as the system may do at any time. Only the rest is lost in a power cut.
-    pub fn write_some(&self, rng: &mut Rng) -> Result<(), String> {
+    pub(crate) fn write_some(&self, rng: &mut Rng) -> Result<(), String> {
         let chance = rng.between(1..4) as u32;
         let mut write = || -> io::Result<()> {
             for entry in fs::read_dir(&self.folder)? {
@@ -92,7 +92,9 @@ impl Disk {
     }
 
     /// Cuts the power of several disks at the same moment. They are dead until they are repaired.
-    pub fn cut_power<'a>(disks: impl IntoIterator<Item = &'a mut Self>) -> Result<(), String> {
+    pub(crate) fn cut_power<'a>(
+        disks: impl IntoIterator<Item = &'a mut Self>,
+    ) -> Result<(), String> {
         let mut command = Command::new("perl");
         command.args(["-e", CUT_POWER]);
         for disk in disks {
@@ -103,7 +105,7 @@ impl Disk {
     }
 
     /// Fills the disk, and leaves `free` bytes.
-    pub fn fill(&mut self, free: u64) -> Result<(), String> {
+    pub(crate) fn fill(&mut self, free: u64) -> Result<(), String> {
         self.state = State::Full;
         let file = self.folder.join(FILLER);
         let fill = || {
@@ -119,7 +121,7 @@ impl Disk {
 
     /// Lets the disk hang: writes wait until it is repaired, or at the latest for `limit`, even if
     /// this program is killed.
-    pub fn hang(&mut self, limit: Duration) -> Result<(), String> {
+    pub(crate) fn hang(&mut self, limit: Duration) -> Result<(), String> {
         self.state = State::Hanging;
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", "sleep $1; fsfreeze -u $0"]);
@@ -135,12 +137,12 @@ impl Disk {
         fs::remove_file(&file).map_err(|error| format!("can't remove {}: {error}", file.display()))
     }
 
-    pub fn is_dead(&self) -> bool {
+    pub(crate) fn is_dead(&self) -> bool {
         self.state == State::Dead
     }
 
     /// Makes the disk work again, with what was synced. No server may use a dead disk any more.
-    pub fn repair(&mut self) -> Result<(), String> {
+    pub(crate) fn repair(&mut self) -> Result<(), String> {
         match self.state {
             State::Healthy => {}
             State::Dead => {
@@ -175,7 +177,7 @@ impl Drop for Disk {
 /// Checks that this many disks are possible. Starts this program again with mounts of its own, which
 /// end with it, even if it is killed.
 /// Returns why that isn't possible. Returns `Ok` in the program that was started again.
-pub fn prepare(count: usize) -> Result<(), String> {
+pub(crate) fn prepare(count: usize) -> Result<(), String> {
     if std::env::var_os(MARK).is_none() {
         run(Command::new("unshare").args(["--mount", "true"]))?;
         let program = std::env::current_exe().map_err(|error| error.to_string())?;

@@ -10,16 +10,16 @@ use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 /// Where the data of segments ended at their last sync. Only zeros followed.
-pub struct SyncedEnds(BTreeMap<PathBuf, usize>);
+pub(crate) struct SyncedEnds(BTreeMap<PathBuf, usize>);
 
 impl SyncedEnds {
-    pub const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Self(BTreeMap::new())
     }
 
     /// Notes a sync that goes ahead. This reads the whole file, so it is only for the last syncs
     /// before one that waits. All others need [`forget`](Self::forget).
-    pub fn note(&mut self, path: &Path) {
+    pub(crate) fn note(&mut self, path: &Path) {
         self.forget(path);
         if is_segment(path)
             && let Ok(bytes) = fs::read(path)
@@ -28,17 +28,17 @@ impl SyncedEnds {
         }
     }
 
-    pub fn forget(&mut self, path: &Path) {
+    pub(crate) fn forget(&mut self, path: &Path) {
         self.0.remove(path);
     }
 
     /// Returns whether this is a segment whose last sync wasn't noted.
-    pub fn lacks(&self, path: &Path) -> bool {
+    pub(crate) fn lacks(&self, path: &Path) -> bool {
         is_segment(path) && !self.0.contains_key(path)
     }
 
     /// Makes all that a segment has got since its last sync volatile, if that sync was noted.
-    pub fn make_volatile(&mut self, path: &Path) -> io::Result<()> {
+    pub(crate) fn make_volatile(&mut self, path: &Path) -> io::Result<()> {
         let Some(start) = self.0.remove(path) else { return Ok(()) };
         let bytes = fs::read(path)?;
         let Some(batch) = bytes.get(start..data_end(&bytes)) else { return Ok(()) };

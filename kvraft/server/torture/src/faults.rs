@@ -17,7 +17,7 @@ const MOVE_LIMIT: Duration = Duration::from_secs(2);
 
 /// What happens to servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub(crate) enum Fault {
     /// The process is killed.
     Kill,
     /// The process is told to stop.
@@ -94,7 +94,7 @@ impl Fault {
     }
 
     /// Finds a fault by its name in the summary, in which hyphens can replace spaces.
-    pub fn parse(name: &str) -> Result<Self, String> {
+    pub(crate) fn parse(name: &str) -> Result<Self, String> {
         let names = || Self::ALL.iter().map(|(_, name)| name.replace(' ', "-"));
         let found = names().position(|it| it == name.replace(' ', "-"));
         found
@@ -103,7 +103,7 @@ impl Fault {
     }
 
     /// Returns the faults that can hit these groups. Unless `only` is empty, returns none but those.
-    pub fn possible(groups: &[Servers], only: &[Self]) -> Vec<Self> {
+    pub(crate) fn possible(groups: &[Servers], only: &[Self]) -> Vec<Self> {
         let all = Self::ALL.into_iter().map(|(fault, _)| fault);
         let wanted = all.filter(|fault| only.is_empty() || only.contains(fault));
         wanted.filter(|fault| fault.is_possible(groups)).collect()
@@ -112,7 +112,7 @@ impl Fault {
     /// Draws the faults of a round. Each is on about half the time, because some bugs appear only when
     /// other faults are off. In some rounds, there are only power cuts and hangs: a journal uses its
     /// old files again only after it has run for a while.
-    pub fn draw(rng: &mut Rng, possible: &[Self]) -> Vec<Self> {
+    pub(crate) fn draw(rng: &mut Rng, possible: &[Self]) -> Vec<Self> {
         if possible.contains(&Self::PowerCut) && rng.chance(1, 3) {
             let has_hangs = possible.contains(&Self::HangingDisk) && rng.chance(1, 2);
             return if has_hangs {
@@ -128,17 +128,17 @@ impl Fault {
 
 /// How often each fault has happened. One that hits all servers at once counts once.
 #[derive(Default)]
-pub struct Counts {
+pub(crate) struct Counts {
     faults: [AtomicU64; Fault::ALL.len()],
     hangs: Mutex<HangFigures>,
 }
 
 impl Counts {
-    pub fn add(&self, fault: Fault) {
+    pub(crate) fn add(&self, fault: Fault) {
         self.faults[fault as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    pub fn get(&self, fault: Fault) -> u64 {
+    pub(crate) fn get(&self, fault: Fault) -> u64 {
         self.faults[fault as usize].load(Ordering::Relaxed)
     }
 
@@ -160,13 +160,13 @@ impl fmt::Display for Counts {
 }
 
 /// Returns a random time below one of these limits, in milliseconds.
-pub fn draw_time(rng: &mut Rng, limits: &[u64]) -> Duration {
+pub(crate) fn draw_time(rng: &mut Rng, limits: &[u64]) -> Duration {
     let limit = *rng.pick(limits).expect("there are limits");
     rng.duration(&(Duration::ZERO..Duration::from_millis(limit)))
 }
 
 /// Injects faults into the servers of a group, which all run, and repairs them.
-pub struct Faults<'a> {
+pub(crate) struct Faults<'a> {
     pub servers: &'a mut Servers,
     pub rng: Rng,
     /// What can happen.
@@ -182,7 +182,7 @@ impl Faults<'_> {
     ///
     /// # Errors
     /// If a server fails by itself.
-    pub fn run<'scope>(
+    pub(crate) fn run<'scope>(
         mut self,
         scope: &'scope Scope<'scope, '_>,
         round: &'scope Round,

@@ -11,7 +11,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 /// The hash tag of the large keys. They have about 3 MB together, so their slot moves in several parcels.
-pub const TAG: &str = "ballast";
+pub(crate) const TAG: &str = "ballast";
 const LARGE_KEYS: u64 = 100;
 const LARGE_VALUE: u64 = 64 << 10;
 
@@ -22,14 +22,14 @@ const SMALL_VALUE: u64 = 2 << 10;
 /// How many keys one command or pipeline reads or writes.
 const BATCH: usize = 20;
 
-pub struct FixedKeys {
+pub(crate) struct FixedKeys {
     values: BTreeMap<String, String>,
     /// How many scans have ended while clients worked.
     scans: AtomicU64,
 }
 
 impl FixedKeys {
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         let mut rng = Rng::stream(seed, [5, 0, 0]);
         let large = (0..LARGE_KEYS).map(|it| (format!("{{{TAG}}}large-{it}"), LARGE_VALUE));
         let small = (0..SMALL_KEYS).map(|it| (format!("ballast-{it}"), SMALL_VALUE));
@@ -41,7 +41,7 @@ impl FixedKeys {
     }
 
     /// Writes all keys through one server. Returns whether it has answered.
-    pub fn fill(&self, server: &Address) -> Result<bool, Trouble> {
+    pub(crate) fn fill(&self, server: &Address) -> Result<bool, Trouble> {
         let mut connection = Connection::open(server, LIMITS.end)?;
         let commands: Vec<_> =
             self.values.iter().map(|(key, value)| vec!["SET", key, value]).collect();
@@ -55,7 +55,7 @@ impl FixedKeys {
     }
 
     /// Checks all values through one server. Returns whether it has answered.
-    pub fn read_all(&self, server: &Address) -> Result<bool, Trouble> {
+    pub(crate) fn read_all(&self, server: &Address) -> Result<bool, Trouble> {
         let mut connection = Connection::open(server, LIMITS.end)?;
         let keys: Vec<_> = self.values.keys().map(|key| &**key).collect();
         keys.chunks(BATCH).try_for_each(|keys| self.read(&mut connection, keys))?;
@@ -79,7 +79,7 @@ impl FixedKeys {
 
     /// Returns all keys of the store, from a scan with pages of this size. Checks that none comes twice, and that the
     /// fixed keys are among them.
-    pub fn scan(
+    pub(crate) fn scan(
         &self,
         connection: &mut Connection,
         page: u64,
@@ -111,7 +111,7 @@ impl FixedKeys {
     }
 
     /// Counts, scans and reads keys through random servers until the round is over.
-    pub fn watch(&self, round: &Round) {
+    pub(crate) fn watch(&self, round: &Round) {
         let mut rng = Rng::stream(round.seed, [5, round.number, 0]);
         while !round.is_over() {
             let server = rng.pick(&round.servers).expect("there are servers");
@@ -154,7 +154,7 @@ fn count(connection: &mut Connection) -> Result<usize, Trouble> {
 }
 
 /// Returns a reply unless it is an error. An error that faults can cause counts as a lost answer.
-pub fn answered(reply: Reply) -> Result<Reply, Trouble> {
+pub(crate) fn answered(reply: Reply) -> Result<Reply, Trouble> {
     let Reply::Error(error) = reply else { return Ok(reply) };
     check_error(&error)?;
     Err(Trouble::Lost)

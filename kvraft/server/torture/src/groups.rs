@@ -7,9 +7,9 @@ use crate::servers::{Servers, Setup};
 use std::path::Path;
 
 /// The section of `INFO` with the figures about groups.
-pub const GROUP_FIGURES: &str = "groups";
+pub(crate) const GROUP_FIGURES: &str = "groups";
 
-pub struct Groups {
+pub(crate) struct Groups {
     pub all: Vec<Servers>,
 }
 
@@ -19,13 +19,13 @@ fn folder_name(group: usize) -> String {
 }
 
 /// Adds the name of a group to a text about it, unless `count` says that it is the only one.
-pub fn in_group(group: usize, count: usize, text: String) -> String {
+pub(crate) fn in_group(group: usize, count: usize, text: String) -> String {
     if count == 1 { text } else { format!("{}: {text}", folder_name(group)) }
 }
 
 impl Groups {
     /// Prepares servers without starting them. If there are several groups, `folder` gets a folder for each.
-    pub fn new(folder: &Path, setup: &Setup) -> Result<Self, String> {
+    pub(crate) fn new(folder: &Path, setup: &Setup) -> Result<Self, String> {
         // Groups are each other's clients, so they need the same authority.
         let certificates = setup.uses_tls.then(|| folder.join("certificates"));
         if let Some(folder) = &certificates {
@@ -40,24 +40,24 @@ impl Groups {
     }
 
     /// Returns the addresses for clients, group by group.
-    pub fn addresses(&self) -> Vec<Address> {
+    pub(crate) fn addresses(&self) -> Vec<Address> {
         self.all.iter().flat_map(Servers::addresses).cloned().collect()
     }
 
     /// Returns the name of a server for messages.
-    pub fn name(&self, server: &Address) -> String {
+    pub(crate) fn name(&self, server: &Address) -> String {
         let place = self.addresses().iter().position(|it| it.socket == server.socket);
         let (place, size) = (place.expect("it is in a group"), self.all[0].addresses().len());
         in_group(place / size, self.all.len(), format!("server {}", place % size + 1))
     }
 
     /// Returns whether servers may run an earlier version.
-    pub fn is_mixed(&self) -> bool {
+    pub(crate) fn is_mixed(&self) -> bool {
         self.all.iter().any(Servers::is_mixed)
     }
 
     /// Does something with each group and its index, up to the first error.
-    pub fn each(
+    pub(crate) fn each(
         &mut self,
         mut action: impl FnMut(usize, &mut Servers) -> Result<(), String>,
     ) -> Result<(), String> {
@@ -68,12 +68,12 @@ impl Groups {
     }
 
     /// Checks that no server has ended by itself.
-    pub fn check(&mut self) -> Result<(), String> {
+    pub(crate) fn check(&mut self) -> Result<(), String> {
         self.each(|_, servers| servers.check())
     }
 
     /// Stops all servers, and waits for them.
-    pub fn stop(&mut self) -> Result<(), String> {
+    pub(crate) fn stop(&mut self) -> Result<(), String> {
         let size = self.all[0].addresses().len();
         for servers in &mut self.all {
             (0..size).for_each(|server| servers.stop(server));
@@ -82,7 +82,7 @@ impl Groups {
     }
 
     /// Repeats what each group has recorded. All servers must have ended. Returns the number of steps.
-    pub fn replay(&mut self) -> Result<usize, String> {
+    pub(crate) fn replay(&mut self) -> Result<usize, String> {
         let mut steps = 0;
         self.each(|_, servers| servers.replay().map(|more| steps += more))?;
         Ok(steps)

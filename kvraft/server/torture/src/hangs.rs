@@ -8,14 +8,14 @@ use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 /// How long a disk hangs. A leader hands over after 1 s, and steps down after 2 s.
-pub const TIMES: Range<Duration> = Duration::from_secs(2)..Duration::from_secs(8);
+pub(crate) const TIMES: Range<Duration> = Duration::from_secs(2)..Duration::from_secs(8);
 
 /// After this time, a hang ends even if this program was killed.
-pub const LIMIT: Duration = Duration::from_secs(20);
+pub(crate) const LIMIT: Duration = Duration::from_secs(20);
 
 /// How a disk hangs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hang {
+pub(crate) enum Hang {
     /// Syncs wait, and writes go on.
     Syncs,
     /// The file system is frozen, so each write waits, also one of the recording.
@@ -24,7 +24,7 @@ pub enum Hang {
 
 /// The hangs of a run.
 #[derive(Default)]
-pub struct HangFigures {
+pub(crate) struct HangFigures {
     pub at_leader: u64,
     pub power_cuts: u64,
     /// For each [`Hang`], the longest wait during each hang that was the only fault.
@@ -32,7 +32,7 @@ pub struct HangFigures {
 }
 
 impl HangFigures {
-    pub fn add_wait(&mut self, hang: Hang, wait: Duration) {
+    pub(crate) fn add_wait(&mut self, hang: Hang, wait: Duration) {
         self.waits[hang as usize].push(wait);
     }
 }
@@ -58,7 +58,7 @@ impl fmt::Display for HangFigures {
 
 /// Writes and reads through each server until `end`. Returns the longest wait for both answers,
 /// with all attempts. Call this at most once in a round, because its values must be unique.
-pub fn longest_wait(round: &Round, servers: &[Address], end: Instant) -> Duration {
+pub(crate) fn longest_wait(round: &Round, servers: &[Address], end: Instant) -> Duration {
     thread::scope(|scope| {
         let start = |server| scope.spawn(move || longest_wait_at(round, server, end));
         let clients: Vec<_> = servers.iter().map(start).collect();

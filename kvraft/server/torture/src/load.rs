@@ -19,7 +19,7 @@ const WRITERS: usize = 4;
 /// How many keys one command checks.
 const BATCH: usize = 1_000;
 
-pub struct Load {
+pub(crate) struct Load {
     keys: u64,
     value: String,
     /// Paces the writes after the store is filled. `None` if there are none.
@@ -46,7 +46,7 @@ fn key(number: u64) -> String {
 }
 
 impl Load {
-    pub fn new(bytes: u64, bytes_per_second: Option<u64>) -> Self {
+    pub(crate) fn new(bytes: u64, bytes_per_second: Option<u64>) -> Self {
         Self {
             keys: bytes.div_ceil(VALUE_BYTES as u64),
             value: "x".repeat(VALUE_BYTES),
@@ -59,7 +59,7 @@ impl Load {
     }
 
     /// Writes the keys that are still missing through one server. Returns whether it has answered.
-    pub fn fill(&self, server: &Address) -> Result<bool, Trouble> {
+    pub(crate) fn fill(&self, server: &Address) -> Result<bool, Trouble> {
         let mut connection = Connection::open(server, LIMITS.end)?;
         for number in self.filled.load(Ordering::Relaxed)..self.keys {
             answered(connection.ask(&["SET", &key(number), &self.value])?)?;
@@ -69,7 +69,7 @@ impl Load {
     }
 
     /// Checks through one server that all keys exist. Returns whether it has answered.
-    pub fn check(&self, server: &Address) -> Result<bool, Trouble> {
+    pub(crate) fn check(&self, server: &Address) -> Result<bool, Trouble> {
         let mut connection = Connection::open(server, LIMITS.end)?;
         let keys: Vec<_> = (0..self.keys).map(key).collect();
         for batch in keys.chunks(BATCH) {
@@ -87,7 +87,7 @@ impl Load {
     ///
     /// # Errors
     /// If `work` fails, or a write gets a wrong answer.
-    pub fn write_during(
+    pub(crate) fn write_during(
         &self,
         servers: &[Address],
         work: impl FnOnce() -> Result<(), String>,

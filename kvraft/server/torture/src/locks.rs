@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 /// The last client that surely held the lock, and until when. The times of all earlier ones are over.
 #[derive(Default)]
-pub struct Locks(Mutex<Option<(String, Instant)>>);
+pub(crate) struct Locks(Mutex<Option<(String, Instant)>>);
 
 impl Locks {
     /// Notes that a client holds the lock, unless its time is over already.
@@ -39,7 +39,7 @@ impl Locks {
     }
 
     /// Tries to take a lock, and uses it. `owner` must be unique. Returns whether there was an answer.
-    pub fn use_one(
+    pub(crate) fn use_one(
         &self,
         connection: &mut Connection,
         key: &str,

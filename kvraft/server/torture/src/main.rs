@@ -81,7 +81,7 @@ use std::time::Duration;
 /// Needs Linux or macOS. Power cuts and failing disks need Linux, root, mkfs.ext4 and perl. Without
 /// them, there are only the other faults.
 #[derive(Parser)]
-#[command(name = "torture", version = labgob::internal::RELEASE)]
+#[command(name = "torture", version)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
     #[command(subcommand)]
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn version_names_the_release() {
         let output = Arguments::try_parse_from(["torture", "--version"]).map(drop).unwrap_err();
-        assert_eq!(output.to_string(), format!("torture {}\n", labgob::internal::RELEASE));
+        assert_eq!(output.to_string(), format!("torture {}\n", env!("CARGO_PKG_VERSION")));
     }
 
     #[test]

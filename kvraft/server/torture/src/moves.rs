@@ -17,7 +17,7 @@ const BLOCK: Slot = 1024;
 const SPEEDS: [&str; 4] = ["1MB", "4MB", "32MB", "1GB"];
 
 /// Runs one random command after the other, until `end` or until the round is over. Counts those that succeed.
-pub fn run(admin: &Admin, round: &Round, end: Instant, mut rng: Rng, counts: &Counts) {
+pub(crate) fn run(admin: &Admin, round: &Round, end: Instant, mut rng: Rng, counts: &Counts) {
     let is_over = || Instant::now() >= end || round.is_over();
     let slots: Vec<_> = round.busy_keys().iter().map(|key| slot_of(key.as_bytes())).collect();
     while !is_over() {

@@ -14,19 +14,19 @@ const PIECE: usize = 16 << 10;
 const BURST: Duration = Duration::from_millis(20);
 
 /// Lets bytes pass at a steady rate.
-pub struct Pacer {
+pub(crate) struct Pacer {
     bytes_per_second: u64,
     /// When all bytes so far have passed.
     free_at: Instant,
 }
 
 impl Pacer {
-    pub fn new(bytes_per_second: u64) -> Self {
+    pub(crate) fn new(bytes_per_second: u64) -> Self {
         Self { bytes_per_second, free_at: Instant::now() }
     }
 
     /// Returns how long these bytes must wait.
-    pub fn add(&mut self, bytes: usize) -> Duration {
+    pub(crate) fn add(&mut self, bytes: usize) -> Duration {
         let now = Instant::now();
         let time = Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
         self.free_at = self.free_at.max(now.checked_sub(BURST).unwrap_or(now)) + time;
@@ -36,7 +36,7 @@ impl Pacer {
 
 /// The state of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LinkState {
+pub(crate) enum LinkState {
     Open,
     /// Nothing arrives until the link is open again. Like TCP, it then delivers what was sent
     /// meanwhile, unless the connection is closed.
@@ -134,7 +134,7 @@ impl Link {
 }
 
 /// All links to the servers of a group.
-pub struct Network {
+pub(crate) struct Network {
     /// By sender and receiver, with the address that the sender uses.
     links: Vec<Vec<(SocketAddr, Arc<Link>)>>,
     /// The links by which other groups reach each server. They all use the same address, so they share its link.
@@ -143,30 +143,30 @@ pub struct Network {
 
 impl Network {
     /// Starts a proxy for servers with these addresses.
-    pub fn new(servers: &[SocketAddr]) -> io::Result<Self> {
+    pub(crate) fn new(servers: &[SocketAddr]) -> io::Result<Self> {
         let link = |&to| Link::start(0, to);
         let links = servers.iter().map(|_| servers.iter().map(link).collect());
         Ok(Self { links: links.collect::<io::Result<_>>()?, entrances: Vec::new() })
     }
 
     /// Adds the link by which other groups reach the next server: from `port` to its address for clients.
-    pub fn add_entrance(&mut self, port: u16, to: SocketAddr) -> io::Result<()> {
+    pub(crate) fn add_entrance(&mut self, port: u16, to: SocketAddr) -> io::Result<()> {
         self.entrances.push(Link::start(port, to)?);
         Ok(())
     }
 
     /// Returns the address at which other groups reach a server, if it has an entrance.
-    pub fn entrance(&self, server: usize) -> Option<SocketAddr> {
+    pub(crate) fn entrance(&self, server: usize) -> Option<SocketAddr> {
         self.entrances.get(server).map(|(address, _)| *address)
     }
 
     /// Returns the addresses at which a server reaches the others.
-    pub fn addresses(&self, server: usize) -> impl Iterator<Item = SocketAddr> {
+    pub(crate) fn addresses(&self, server: usize) -> impl Iterator<Item = SocketAddr> {
         self.links[server].iter().map(|(address, _)| *address)
     }
 
     /// Gives each link the state that `state` returns for its sender and receiver.
-    pub fn set(&self, mut state: impl FnMut(usize, usize) -> LinkState) {
+    pub(crate) fn set(&self, mut state: impl FnMut(usize, usize) -> LinkState) {
         for (from, links) in self.links.iter().enumerate() {
             for (to, (_, link)) in links.iter().enumerate() {
                 link.set(state(from, to));
@@ -175,7 +175,7 @@ impl Network {
     }
 
     /// Limits the speed of each link between two servers for the rest of the run.
-    pub fn limit_speed(&self, bytes_per_second: u64) {
+    pub(crate) fn limit_speed(&self, bytes_per_second: u64) {
         for (_, link) in self.links.iter().flatten() {
             let pacer = Some(Pacer::new(bytes_per_second));
             *link.pacer.lock().unwrap_or_else(PoisonError::into_inner) = pacer;
@@ -183,14 +183,14 @@ impl Network {
     }
 
     /// Gives each entrance the state that `state` returns for its server.
-    pub fn set_entrances(&self, state: impl Fn(usize) -> LinkState) {
+    pub(crate) fn set_entrances(&self, state: impl Fn(usize) -> LinkState) {
         for (server, (_, link)) in self.entrances.iter().enumerate() {
             link.set(state(server));
         }
     }
 
     /// Closes all connections.
-    pub fn disconnect(&self) {
+    pub(crate) fn disconnect(&self) {
         for (_, link) in self.links.iter().flatten().chain(&self.entrances) {
             let mut sockets = link.sockets.lock().unwrap_or_else(PoisonError::into_inner);
             for socket in sockets.drain(..).filter_map(|socket| socket.upgrade()) {

@@ -5,7 +5,7 @@ mod ledger;
 mod subscriber;
 mod user;
 
-pub use ledger::JobFigures;
+pub(crate) use ledger::JobFigures;
 
 use crate::Settings;
 use crate::clients::{LIMITS, Round, Trouble};
@@ -24,7 +24,7 @@ use user::User;
 const GROUP: &str = "workers";
 
 /// With groups, the queues are in this database. Database 0 is split.
-pub const MOVING_DATABASE: &str = "1";
+pub(crate) const MOVING_DATABASE: &str = "1";
 
 /// Creates a list of a megabyte, so that a copy of the database takes several parcels. With an argument, returns how
 /// many of its elements are right instead.
@@ -75,7 +75,7 @@ struct Queue {
 }
 
 /// The queues of one round.
-pub struct Queues {
+pub(crate) struct Queues {
     all: [Queue; 4],
     /// The channel on which scripts publish 1, 2, 3 and so on. The key of this name has the last number.
     channel: String,
@@ -97,7 +97,7 @@ impl Queue {
 }
 
 impl Queues {
-    pub fn new(round: u64, settings: &Settings) -> Self {
+    pub(crate) fn new(round: u64, settings: &Settings) -> Self {
         let kinds = [Kind::Stream, Kind::Move, Kind::Pop, Kind::PopOnce];
         Self {
             all: kinds.map(|kind| Queue::new(kind, format!("{round}-{kind:?}"))),
@@ -118,7 +118,7 @@ impl Queues {
     }
 
     /// Creates the stream through one server. Returns whether it has answered.
-    pub fn create(&self, server: &Address) -> Result<bool, Trouble> {
+    pub(crate) fn create(&self, server: &Address) -> Result<bool, Trouble> {
         let command = ["XGROUP", "CREATE", &self.all[0].key, GROUP, "0", "MKSTREAM"];
         let mut connection = self.connect(server, LIMITS.end)?;
         if self.has_groups {
@@ -131,7 +131,11 @@ impl Queues {
     }
 
     /// Starts three producers, two workers for each queue, and the subscriber. They end with the round.
-    pub fn start<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>, round: &'scope Round) {
+    pub(crate) fn start<'scope>(
+        &'scope self,
+        scope: &'scope Scope<'scope, '_>,
+        round: &'scope Round,
+    ) {
         let rng = |id| Rng::stream(round.seed, [6, round.number, id]);
         scope.spawn(move || subscriber::run(self, round, rng(0)));
         for id in 1..4 {
@@ -146,7 +150,7 @@ impl Queues {
     }
 
     /// Checks the remaining jobs through one server, once all users have ended. Returns whether it has answered.
-    pub fn check(&self, server: &Address) -> Result<bool, Trouble> {
+    pub(crate) fn check(&self, server: &Address) -> Result<bool, Trouble> {
         let mut connection = self.connect(server, LIMITS.end)?;
         if self.has_groups {
             let right = answered(connection.ask(&["EVAL_RO", BALLAST, "1", "ballast", "check"])?)?;
@@ -171,14 +175,14 @@ impl Queues {
     }
 
     /// Deletes all keys through one server. Returns whether it has answered.
-    pub fn delete(&self, server: &Address) -> Result<bool, Trouble> {
+    pub(crate) fn delete(&self, server: &Address) -> Result<bool, Trouble> {
         let mut command = vec!["DEL", &self.channel];
         command.extend(self.all.iter().flat_map(|it| [&*it.key, &*it.held]));
         command.extend(self.large.iter().flat_map(LargeWork::keys));
         answered(self.connect(server, LIMITS.end)?.ask(&command)?).map(|_| true)
     }
 
-    pub fn add_figures(&self, sum: &mut JobFigures) {
+    pub(crate) fn add_figures(&self, sum: &mut JobFigures) {
         sum.messages += self.messages.load(Ordering::Relaxed);
         for queue in &self.all {
             queue.ledger().add_figures(sum);

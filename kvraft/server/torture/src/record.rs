@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The operations of one round. All clients share it.
-pub struct Record(Mutex<Contents>);
+pub(crate) struct Record(Mutex<Contents>);
 
 struct Contents {
     history: History<KvOp, String>,
@@ -22,7 +22,7 @@ struct Contents {
 
 /// Figures about a round, or about a whole run.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Figures {
+pub(crate) struct Figures {
     /// Operations with an outcome.
     pub answered: u64,
     /// Operations that may or may not have taken effect.
@@ -39,7 +39,7 @@ struct Increments {
 }
 
 impl Record {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Mutex::new(Contents {
             history: History::default(),
             increments: Increments::default(),
@@ -53,7 +53,7 @@ impl Record {
     }
 
     /// Notes that a client is about to send these operations together.
-    pub fn call(&self, client: u64, operations: &[KvOp]) -> Vec<OperationId> {
+    pub(crate) fn call(&self, client: u64, operations: &[KvOp]) -> Vec<OperationId> {
         let history = &mut self.lock().history;
         operations.iter().map(|operation| history.call(client, operation.clone())).collect()
     }
@@ -62,7 +62,12 @@ impl Record {
     ///
     /// # Errors
     /// If it isn't an answer to such an operation.
-    pub fn finish(&self, id: OperationId, operation: &KvOp, reply: Reply) -> Result<bool, String> {
+    pub(crate) fn finish(
+        &self,
+        id: OperationId,
+        operation: &KvOp,
+        reply: Reply,
+    ) -> Result<bool, String> {
         let output = match (operation, reply) {
             (_, Reply::Error(error)) => return self.on_error(&error),
             (KvOp::Get { .. }, Reply::Value(value)) => value.unwrap_or_default(),
@@ -84,19 +89,19 @@ impl Record {
     ///
     /// # Errors
     /// If the server says something else.
-    pub fn on_error(&self, error: &str) -> Result<bool, String> {
+    pub(crate) fn on_error(&self, error: &str) -> Result<bool, String> {
         check_error(error)?;
         self.lock().figures.unknown += 1;
         Ok(false)
     }
 
     /// Notes that the connection was lost before the answers to some operations arrived.
-    pub fn on_lost(&self, operations: usize) {
+    pub(crate) fn on_lost(&self, operations: usize) {
         self.lock().figures.unknown += operations as u64;
     }
 
     /// Notes that a client is about to add 1 to the counter. Returns the highest result so far.
-    pub fn call_increment(&self) -> i64 {
+    pub(crate) fn call_increment(&self) -> i64 {
         let increments = &mut self.lock().increments;
         increments.started += 1;
         increments.results.last().copied().unwrap_or_default()
@@ -106,7 +111,7 @@ impl Record {
     ///
     /// # Errors
     /// If increments were lost or repeated.
-    pub fn finish_increment(&self, highest: i64, result: i64) -> Result<bool, String> {
+    pub(crate) fn finish_increment(&self, highest: i64, result: i64) -> Result<bool, String> {
         let mut contents = self.lock();
         contents.on_answer();
         let Increments { started, results } = &mut contents.increments;
@@ -124,7 +129,7 @@ impl Record {
         Ok(true)
     }
 
-    pub fn figures(&self) -> Figures {
+    pub(crate) fn figures(&self) -> Figures {
         self.lock().figures
     }
 
@@ -132,7 +137,7 @@ impl Record {
     ///
     /// # Errors
     /// If they aren't.
-    pub fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), String> {
         match check_kv(self.lock().history.operations(), DEFAULT_LIMIT).verdict {
             Verdict::Linearizable => Ok(()),
             Verdict::NotLinearizable(violation) => Err(violation.to_string()),
@@ -142,7 +147,7 @@ impl Record {
 
     /// Saves all operations but the increments as `history.jsonl` in `folder`. Returns a text for people
     /// that says so.
-    pub fn save(&self, folder: &Path) -> String {
+    pub(crate) fn save(&self, folder: &Path) -> String {
         let (contents, file) = (self.lock(), folder.join("history.jsonl"));
         let history = contents.history.operations();
         let result = fs::write(&file, to_json_lines(history));
@@ -159,7 +164,7 @@ impl Record {
 }
 
 /// Checks that an error says that the outcome is unknown, or that a write isn't possible now.
-pub fn check_error(error: &str) -> Result<(), String> {
+pub(crate) fn check_error(error: &str) -> Result<(), String> {
     let expected = ["UNKNOWN ", "NOMAJORITY ", "OOM ", "LOADING ", "ERR the store has just got "];
     if expected.iter().any(|start| error.starts_with(start)) {
         return Ok(());

@@ -62,7 +62,7 @@ struct Run<'a> {
 ///
 /// # Errors
 /// If a server or an answer is wrong. The text says what happened and where the data is.
-pub fn run(settings: &Settings) -> Result<(), String> {
+pub(crate) fn run(settings: &Settings) -> Result<(), String> {
     let seed = match settings.seed {
         Some(seed) => seed,
         None => getrandom::u32().map_err(|error| format!("no random seed: {error}"))?.into(),

@@ -27,11 +27,11 @@ use support::ports::{Block, SERVER_PORT_OFFSET};
 const STOP_LIMIT: Duration = Duration::from_secs(30);
 
 /// How long faults wait for a figure of a server, which may be paused.
-pub const QUESTION_LIMIT: Duration = Duration::from_millis(200);
+pub(crate) const QUESTION_LIMIT: Duration = Duration::from_millis(200);
 
 /// How the servers run.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
-pub struct Setup {
+pub(crate) struct Setup {
     pub groups: u16,
     /// How many servers each group has.
     pub count: u16,
@@ -54,7 +54,7 @@ pub struct Setup {
 
 /// The state of a server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum State {
+pub(crate) enum State {
     Running,
     /// It doesn't run, or will soon have stopped.
     #[default]
@@ -74,7 +74,7 @@ struct Server {
     may_end: bool,
 }
 
-pub struct Servers {
+pub(crate) struct Servers {
     folder: PathBuf,
     addresses: Vec<Address>,
     log_limit: u64,
@@ -98,7 +98,11 @@ pub struct Servers {
 
 impl Servers {
     /// Prepares servers without starting them. `folder` gets a folder and a log for each.
-    pub fn new(folder: &Path, setup: &Setup, certificates: Option<&Path>) -> Result<Self, String> {
+    pub(crate) fn new(
+        folder: &Path,
+        setup: &Setup,
+        certificates: Option<&Path>,
+    ) -> Result<Self, String> {
         let &Setup { groups, count, log_limit, part_bytes, uses_disks, uses_proxy, .. } = setup;
         let (lock, first) = Block::reserve(count)?;
         let address = |number| Address {
@@ -141,16 +145,16 @@ impl Servers {
         })
     }
 
-    pub fn folder(&self) -> &Path {
+    pub(crate) fn folder(&self) -> &Path {
         &self.folder
     }
 
-    pub fn addresses(&self) -> &[Address] {
+    pub(crate) fn addresses(&self) -> &[Address] {
         &self.addresses
     }
 
     /// Returns the addresses at which other groups reach the servers, with commas between them.
-    pub fn peers(&self) -> String {
+    pub(crate) fn peers(&self) -> String {
         let peer = |server| self.entrance(server).unwrap_or(self.addresses[server].socket);
         (0..self.addresses.len()).map(|it| peer(it).to_string()).collect::<Vec<_>>().join(",")
     }
@@ -159,12 +163,12 @@ impl Servers {
         self.network.as_ref()?.entrance(server)
     }
 
-    pub fn state(&self, server: usize) -> State {
+    pub(crate) fn state(&self, server: usize) -> State {
         self.processes[server].state
     }
 
     /// Starts a server that is down.
-    pub fn start(&mut self, server: usize) -> Result<(), String> {
+    pub(crate) fn start(&mut self, server: usize) -> Result<(), String> {
         if self.addition.as_ref().is_some_and(|it| it.0 == server) {
             return Ok(());
         }
@@ -230,20 +234,20 @@ impl Servers {
     }
 
     /// Makes each sync of a server take longer by some milliseconds.
-    pub fn slow_disk_down(&mut self, server: usize, millis: u64) -> Result<(), String> {
+    pub(crate) fn slow_disk_down(&mut self, server: usize, millis: u64) -> Result<(), String> {
         self.processes[server].state = State::DiskIsSlow;
         Plan { delay: millis, ..Plan::default() }.write(&self.syncs(server))
     }
 
     /// Lets syncs that are slow or hang go on as usual.
-    pub fn speed_disk_up(&mut self, server: usize) -> Result<(), String> {
+    pub(crate) fn speed_disk_up(&mut self, server: usize) -> Result<(), String> {
         self.slow_disk_down(server, 0)?;
         self.processes[server].state = State::Running;
         Ok(())
     }
 
     /// Kills a server.
-    pub fn kill(&mut self, server: usize) {
+    pub(crate) fn kill(&mut self, server: usize) {
         if let Some(mut process) = self.processes[server].process.take() {
             let _ = process.kill();
             let _ = process.wait();
@@ -251,13 +255,13 @@ impl Servers {
         self.processes[server].state = State::Down;
     }
 
-    pub fn have_disks(&self) -> bool {
+    pub(crate) fn have_disks(&self) -> bool {
         !self.disks.is_empty()
     }
 
     /// Cuts the power of some servers at the same moment, mostly when one of them is about to sync. They lose what
     /// they haven't synced, or a part of it. The power may fail again while they start.
-    pub fn cut_power(&mut self, servers: &[usize], rng: &mut Rng) -> Result<(), String> {
+    pub(crate) fn cut_power(&mut self, servers: &[usize], rng: &mut Rng) -> Result<(), String> {
         let plans: Vec<_> = servers.iter().map(|&server| self.syncs(server)).collect();
         let write = |plan: Plan| plans.iter().try_for_each(|file| plan.write(file));
         loop {
@@ -289,7 +293,7 @@ impl Servers {
     }
 
     /// Lets the disks of some servers fail for good. The servers go on until they notice.
-    pub fn kill_disks(&mut self, servers: &[usize]) -> Result<(), String> {
+    pub(crate) fn kill_disks(&mut self, servers: &[usize]) -> Result<(), String> {
         let disks = self.disks.iter_mut().enumerate();
         Disk::cut_power(disks.filter(|(it, _)| servers.contains(it)).map(|(_, disk)| disk))?;
         for &server in servers {
@@ -300,13 +304,13 @@ impl Servers {
     }
 
     /// Fills the disk of a server, and leaves `free` bytes. The server must go on.
-    pub fn fill_disk(&mut self, server: usize, free: u64) -> Result<(), String> {
+    pub(crate) fn fill_disk(&mut self, server: usize, free: u64) -> Result<(), String> {
         self.processes[server].state = State::DiskFails;
         self.disks[server].fill(free)
     }
 
     /// Lets the disk of a server hang until it is repaired, or at the latest for [`hangs::LIMIT`].
-    pub fn hang_disk(&mut self, server: usize, hang: Hang) -> Result<(), String> {
+    pub(crate) fn hang_disk(&mut self, server: usize, hang: Hang) -> Result<(), String> {
         if hang == Hang::Writes {
             self.processes[server].state = State::DiskFails;
             return self.disks[server].hang(hangs::LIMIT);
@@ -316,7 +320,11 @@ impl Servers {
     }
 
     /// Cuts the power of some servers at once, before any sync that hangs can end.
-    pub fn cut_power_in_hang(&mut self, servers: &[usize], rng: &mut Rng) -> Result<(), String> {
+    pub(crate) fn cut_power_in_hang(
+        &mut self,
+        servers: &[usize],
+        rng: &mut Rng,
+    ) -> Result<(), String> {
         for &server in servers {
             self.disks[server].write_some(rng)?;
         }
@@ -329,7 +337,7 @@ impl Servers {
     }
 
     /// Makes a disk work again that has failed. If the server can't go on with it, starts it again.
-    pub fn repair_disk(&mut self, server: usize) -> Result<(), String> {
+    pub(crate) fn repair_disk(&mut self, server: usize) -> Result<(), String> {
         if self.disks[server].is_dead() {
             self.kill(server);
             return self.start(server);
@@ -341,7 +349,7 @@ impl Servers {
 
     /// Kills a server, and checks that it would notice damaged files. Also damages the snapshot of the first
     /// server, because the others can replace it.
-    pub fn damage(&mut self, server: usize, rng: &mut Rng) -> Result<(), String> {
+    pub(crate) fn damage(&mut self, server: usize, rng: &mut Rng) -> Result<(), String> {
         self.kill(server);
         let data = self.data(server);
         let options = JournalOptions { segment_bytes: self.log_limit };
@@ -350,7 +358,7 @@ impl Servers {
     }
 
     /// Kills a server, and replaces its data by what lets it take part again.
-    pub fn lose_folder(&mut self, server: usize) -> Result<(), String> {
+    pub(crate) fn lose_folder(&mut self, server: usize) -> Result<(), String> {
         self.kill(server);
         self.lost = Some(server);
         let data = self.data(server);
@@ -371,7 +379,7 @@ impl Servers {
     }
 
     /// Returns whether a server has lost its folder and isn't known to have come back.
-    pub fn awaits_rejoin(&mut self) -> bool {
+    pub(crate) fn awaits_rejoin(&mut self) -> bool {
         let figure = if self.replaces { "learner" } else { "rejoining" };
         self.lost = self.lost.filter(|&server| self.figure(server, figure) != Some(0));
         if self.lost.is_none() {
@@ -381,7 +389,7 @@ impl Servers {
     }
 
     /// Tells a server to stop, and doesn't wait for it.
-    pub fn stop(&mut self, server: usize) {
+    pub(crate) fn stop(&mut self, server: usize) {
         let Server { process, state, .. } = &mut self.processes[server];
         *state = State::Down;
         if let Some(process) = process {
@@ -390,7 +398,7 @@ impl Servers {
     }
 
     /// Waits for a server that was told to stop.
-    pub fn wait_until_stopped(&mut self, server: usize) -> Result<(), String> {
+    pub(crate) fn wait_until_stopped(&mut self, server: usize) -> Result<(), String> {
         let pause = Duration::from_millis(10);
         // Counts pauses, because this whole program may be stopped meanwhile.
         for _ in 0..STOP_LIMIT.as_millis() / pause.as_millis() {
@@ -407,7 +415,7 @@ impl Servers {
     }
 
     /// Pauses a server. It goes on after `limit` at the latest, even if this program is killed.
-    pub fn pause(&mut self, server: usize, limit: Duration) -> Result<(), String> {
+    pub(crate) fn pause(&mut self, server: usize, limit: Duration) -> Result<(), String> {
         let script = "kill -s STOP $0 || exit; (sleep $1; kill -s CONT $0) >/dev/null 2>&1 &";
         self.signal(server, script, &[&limit.as_secs().to_string()])?;
         self.processes[server].state = State::Paused;
@@ -415,7 +423,7 @@ impl Servers {
     }
 
     /// Lets a paused server go on.
-    pub fn resume(&mut self, server: usize) -> Result<(), String> {
+    pub(crate) fn resume(&mut self, server: usize) -> Result<(), String> {
         self.signal(server, "kill -s CONT $0", &[])?;
         self.processes[server].state = State::Running;
         Ok(())
@@ -435,7 +443,7 @@ impl Servers {
 
     /// Checks that no server has ended by itself, except for those whose disk has died. These must
     /// say so, and can be started again.
-    pub fn check(&mut self) -> Result<(), String> {
+    pub(crate) fn check(&mut self) -> Result<(), String> {
         self.continue_addition()?;
         for server in 0..self.processes.len() {
             let state = self.state(server);
@@ -461,7 +469,7 @@ impl Servers {
     }
 
     /// Returns the leader, if it runs.
-    pub fn leader(&self) -> Option<usize> {
+    pub(crate) fn leader(&self) -> Option<usize> {
         let mut running = (0..self.processes.len()).filter(|&it| self.state(it) == State::Running);
         running.find(|&it| {
             self.figure(it, "leader_id").is_some_and(|id| self.figure(it, "server_id") == Some(id))
@@ -491,7 +499,7 @@ impl Drop for Servers {
 }
 
 /// Gives a program a process group of its own.
-pub fn in_a_group(command: &mut Command) -> &mut Command {
+pub(crate) fn in_a_group(command: &mut Command) -> &mut Command {
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(command, 0);
     command

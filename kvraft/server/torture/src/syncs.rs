@@ -21,7 +21,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(10);
 
 /// What the syncs of a server do. The server reads this from a file, which may change.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// By how many milliseconds each sync is delayed.
     pub delay: u64,
     /// Whether all syncs wait until the plan changes.
@@ -32,7 +32,7 @@ pub struct Plan {
 
 /// The last sync before a power cut, which never begins.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Last {
+pub(crate) struct Last {
     /// How the name of a file begins that must be new, and about to be synced. Empty if that doesn't matter.
     new_file: String,
     /// How many more syncs come first.
@@ -42,7 +42,7 @@ pub struct Last {
 }
 
 impl Last {
-    pub fn draw(rng: &mut Rng) -> Self {
+    pub(crate) fn draw(rng: &mut Rng) -> Self {
         // A new file is followed by the sync of its folder, and by the next batch. Old segments become new ones, so
         // most can go wrong before the first sync of a segment.
         let moments = [("", 4), ("segment-", 1), ("segment-", 2), ("snapshot-", 4), ("parts-", 2)];
@@ -53,7 +53,7 @@ impl Last {
 }
 
 impl Plan {
-    pub fn write(&self, file: &Path) -> Result<(), String> {
+    pub(crate) fn write(&self, file: &Path) -> Result<(), String> {
         let last = self.last.as_ref();
         let last = last.map(|it| format!(" {} {} {}", it.skipped, it.stops_others, it.new_file));
         let write = || {
@@ -88,7 +88,7 @@ fn reached(plan: &Path) -> PathBuf {
 }
 
 /// Waits until a server with one of these plans has reached its last sync.
-pub fn wait_for_last(plans: &[PathBuf]) {
+pub(crate) fn wait_for_last(plans: &[PathBuf]) {
     let end = Instant::now() + LIMIT;
     while Instant::now() < end && !plans.iter().any(|plan| reached(plan).exists()) {
         sleep(Duration::from_millis(1));
@@ -118,7 +118,7 @@ fn syncs() -> MutexGuard<'static, Syncs> {
 }
 
 /// Lets the syncs of this process follow the plan in `file`. Without the file, nothing happens to them.
-pub fn follow_plan(file: PathBuf) {
+pub(crate) fn follow_plan(file: PathBuf) {
     let mut read = Plan::default();
     let mut update = move || {
         let plan = Plan::read(&file);

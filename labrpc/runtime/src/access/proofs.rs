@@ -34,7 +34,7 @@ pub(crate) struct Challenge {
 
 impl Challenge {
     /// Returns a challenge that still lacks its `nonce`.
-    pub fn new(founders: &[String], caller: u16, listener: u16, connection: u64) -> Self {
+    pub(crate) fn new(founders: &[String], caller: u16, listener: u16, connection: u64) -> Self {
         let founders = founders.iter().map(|it| plain_server(it));
         let founders = founders.map(|(host, port)| (host, port.into())).collect();
         Self { founders, caller, listener, connection, nonce: [0; 16] }
@@ -79,7 +79,7 @@ impl fmt::Debug for Keys {
 }
 
 impl Keys {
-    pub fn set_passwords(&mut self, passwords: &[String]) {
+    pub(crate) fn set_passwords(&mut self, passwords: &[String]) {
         let derive = |password| HMAC::mac("the key between servers", password);
         self.former.append(&mut self.present);
         self.present.extend(passwords.iter().take(MAX_KEYS).map(derive));
@@ -87,25 +87,25 @@ impl Keys {
         self.former.truncate(MAX_KEYS);
     }
 
-    pub fn forget_former(&mut self) {
+    pub(crate) fn forget_former(&mut self) {
         self.former.clear();
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.present.is_empty() && self.former.is_empty()
     }
 
-    pub fn has_former(&self) -> bool {
+    pub(crate) fn has_former(&self) -> bool {
         !self.former.is_empty()
     }
 
-    pub fn prove(&self, challenge: &Challenge, side: Side) -> Proof {
+    pub(crate) fn prove(&self, challenge: &Challenge, side: Side) -> Proof {
         let text = labgob::encode(&(side, challenge));
         let sign = |keys: &[Key]| keys.iter().map(|key| HMAC::mac(&text, key)).collect();
         Proof { present: sign(&self.present), former: sign(&self.former) }
     }
 
-    pub fn verify(&self, challenge: &Challenge, side: Side, proof: &Proof) -> Verdict {
+    pub(crate) fn verify(&self, challenge: &Challenge, side: Side, proof: &Proof) -> Verdict {
         let text = labgob::encode(&(side, challenge));
         let fits = |keys: &[Key], macs: &[[u8; 32]]| {
             let mut macs = macs.iter().take(MAX_KEYS);

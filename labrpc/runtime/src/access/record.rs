@@ -22,13 +22,13 @@ pub(crate) struct Record {
 
 impl Record {
     /// Returns whether the server waits for nothing that the other members could show.
-    pub fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         self.is_checked
             && !self.keys.has_former()
             && self.needs_proofs == (self.login != Login::Open)
     }
 
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         if *self == Self::default() {
             return String::new();
         }
@@ -53,7 +53,7 @@ impl Record {
 
     /// Parses the lines `access` and `secret-keys`, without their first words. Until the server
     /// knows its passwords, all keys are former ones.
-    pub fn parse(access: &str, keys: &str) -> Option<Self> {
+    pub(crate) fn parse(access: &str, keys: &str) -> Option<Self> {
         let words: Vec<_> = access.split_whitespace().collect();
         let Some(first) = words.first() else { return Some(Self::default()) };
         let former = keys.split_whitespace().map(parse_key).collect::<Option<_>>()?;

@@ -72,14 +72,14 @@ struct Surplus {
 }
 
 impl Places {
-    pub fn new(limit: usize) -> Self {
+    pub(crate) fn new(limit: usize) -> Self {
         // Up to half of the files are kept for links.
         let files = allow_connections(limit.saturating_add(MAX_SURPLUS).saturating_mul(2));
         Self { limit, files, surplus: Vec::new(), counted: None, next_warning: Instant::ZERO }
     }
 
     /// Gives a second port files for this many clients, but at most a quarter. Returns how many.
-    pub fn share_files(&mut self, wanted: usize) -> usize {
+    pub(crate) fn share_files(&mut self, wanted: usize) -> usize {
         let own = self.limit.saturating_add(MAX_SURPLUS);
         let files = allow_connections(own.max(wanted).saturating_mul(4));
         let shared = wanted.min(files / 4);
@@ -88,11 +88,11 @@ impl Places {
     }
 
     /// Returns how many clients are possible if some open files are kept for other connections.
-    pub fn limit(&self, spare_files: usize) -> usize {
+    pub(crate) fn limit(&self, spare_files: usize) -> usize {
         self.limit.min(self.files - spare_files.min(self.files / 2))
     }
 
-    pub fn add(&mut self, client: usize, place: Place) {
+    pub(crate) fn add(&mut self, client: usize, place: Place) {
         self.counted = None;
         // A surplus connection that has ended may have had the same number.
         self.surplus.retain(|it| it.client != client);
@@ -104,7 +104,7 @@ impl Places {
 
 impl Clients {
     /// Returns as what one more connection can be served.
-    pub fn admit<P: Process>(
+    pub(crate) fn admit<P: Process>(
         &mut self,
         frontend: &mut impl Frontend<P>,
         now: Instant,

@@ -69,7 +69,7 @@ impl Hangup {
 
 impl Clients {
     /// Returns the connections that may have a [full buffer](FULL_BUFFER).
-    pub fn with_full_buffers(&mut self) -> Vec<usize> {
+    pub(crate) fn with_full_buffers(&mut self) -> Vec<usize> {
         let (mut buffer, mut full) = (vec![0; FULL_BUFFER], Vec::new());
         for (client, connection) in &mut self.connections {
             if connection.stream.socket().peek(&mut buffer).is_ok_and(|it| it == FULL_BUFFER) {

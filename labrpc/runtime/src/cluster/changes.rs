@@ -44,18 +44,18 @@ impl Cluster {
     }
 
     /// Returns false if the membership has changed, and the process hasn't told the members yet.
-    pub fn knows_members(&self) -> bool {
+    pub(crate) fn knows_members(&self) -> bool {
         !self.standing.has_list || !self.roster.members.is_empty()
     }
 
     /// Returns whether a hello comes from a server that this cluster has removed.
-    pub fn has_removed_sender(&self, hello: &Hello) -> bool {
+    pub(crate) fn has_removed_sender(&self, hello: &Hello) -> bool {
         let is_of_cluster = self.is_complete() && hello.membership == self.membership;
         is_of_cluster && self.news_for(hello.from) == Some(News::Removed)
     }
 
     /// Keeps programs without lists from this folder. Call this before the first list is synced.
-    pub fn mark_listed(&mut self) -> Result<(), Error> {
+    pub(crate) fn mark_listed(&mut self) -> Result<(), Error> {
         if std::mem::replace(&mut self.standing.has_list, true) {
             Ok(())
         } else {
@@ -64,7 +64,7 @@ impl Cluster {
     }
 
     /// Handles the news of a server of this cluster. Returns an error if this one must end.
-    pub fn on_news(&mut self, hello: &Hello) -> Result<(), Error> {
+    pub(crate) fn on_news(&mut self, hello: &Hello) -> Result<(), Error> {
         match hello.news {
             Some(_) if self.membership == Membership::None => return Err(self.needs_add(hello)),
             _ if hello.membership.id() != self.id() => return Ok(()),
@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     /// Returns the added servers that the sender of a hello refuses, but this server doesn't yet.
-    pub fn new_old_copies(&self, hello: &Hello) -> Vec<u16> {
+    pub(crate) fn new_old_copies(&self, hello: &Hello) -> Vec<u16> {
         let Some(details) = &hello.details else { return Vec::new() };
         if !self.is_complete() || hello.membership != self.membership {
             return Vec::new();
@@ -104,7 +104,7 @@ impl Cluster {
     ///
     /// The other servers may be down in step 1, so this also holds once there is data. A restored
     /// cluster was meant to begin anew.
-    pub fn check_not_founded_again(
+    pub(crate) fn check_not_founded_again(
         &self,
         hello: &Hello,
         verdict: Verdict,

@@ -58,12 +58,12 @@ pub(crate) struct Offer {
 }
 
 impl Hello {
-    pub fn offer(&self) -> Option<Offer> {
+    pub(crate) fn offer(&self) -> Option<Offer> {
         self.details.as_ref()?.offer
     }
 
     /// Returns how the sender's clients log in, if it says so.
-    pub fn login(&self) -> Option<Login> {
+    pub(crate) fn login(&self) -> Option<Login> {
         let details = self.details.as_ref()?;
         match details.offer {
             Some(offer) => Some(offer.login),
@@ -74,7 +74,7 @@ impl Hello {
 }
 
 impl Details {
-    pub fn hide_password(&mut self) {
+    pub(crate) fn hide_password(&mut self) {
         (self.password, self.hides_password) = (None, true);
     }
 }

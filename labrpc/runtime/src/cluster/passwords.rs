@@ -25,7 +25,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If the access is weaker than at the last start.
-    pub fn set_access(
+    pub(crate) fn set_access(
         &mut self,
         access: Access,
         has_tls: bool,
@@ -39,7 +39,7 @@ impl Cluster {
     }
 
     /// Follows what all other members have `shown`, and saves what has changed since `before`.
-    pub fn review_access(&mut self, before: &Record, shown: &[Shown]) {
+    pub(crate) fn review_access(&mut self, before: &Record, shown: &[Shown]) {
         let own = before.login;
         let is_no_stronger = |it: &&Shown| it.login.is_some_and(|login| login <= own);
         let agrees = |it: &Shown| {
@@ -72,18 +72,18 @@ impl Cluster {
     }
 
     /// Returns what this server must prove on its connection to another one.
-    pub fn challenge(&self, to: u16, connection: u64) -> Challenge {
+    pub(crate) fn challenge(&self, to: u16, connection: u64) -> Challenge {
         Challenge::new(&self.servers, self.me, to, connection)
     }
 
     /// Returns whether a member gets the checksum of the password.
-    pub fn shows_checksum(&self) -> bool {
+    pub(crate) fn shows_checksum(&self) -> bool {
         self.knows_members() && !self.guard.distrusts_listeners()
     }
 
     /// Ends this server if an earlier program has written its data, and the sender of a hello has a
     /// stronger login. The data directory can't tell that this start has lost an option.
-    pub fn check_not_weaker(&self, hello: &Hello) -> Result<(), Error> {
+    pub(crate) fn check_not_weaker(&self, hello: &Hello) -> Result<(), Error> {
         let own = self.guard.record.login;
         if self.guard.is_unchecked()
             && hello.membership == self.membership
@@ -95,7 +95,7 @@ impl Cluster {
     }
 
     /// Checks that the sender of a hello has proved enough to take part.
-    pub fn check_password(&self, hello: &Hello, verdict: Verdict) -> Result<(), String> {
+    pub(crate) fn check_password(&self, hello: &Hello, verdict: Verdict) -> Result<(), String> {
         let difference = self.password_difference(hello, verdict);
         if !self.trusts(hello, verdict) {
             let difference = if hello.offer().is_some() { difference } else { None };
@@ -116,7 +116,7 @@ impl Cluster {
     }
 
     /// Returns whether the sender of a hello has given a proof, or needs none.
-    pub fn trusts(&self, hello: &Hello, verdict: Verdict) -> bool {
+    pub(crate) fn trusts(&self, hello: &Hello, verdict: Verdict) -> bool {
         if !self.guard.record.needs_proofs || verdict != Verdict::Unproven {
             return true;
         }
@@ -126,7 +126,7 @@ impl Cluster {
     }
 
     /// Describes how the password of a hello's sender differs from this server's, if it does.
-    pub fn password_difference(&self, hello: &Hello, verdict: Verdict) -> Option<String> {
+    pub(crate) fn password_difference(&self, hello: &Hello, verdict: Verdict) -> Option<String> {
         let (own, theirs) = (self.guard.record.login, hello.login()?);
         let is_same = match hello.offer() {
             Some(_) => own == theirs && (own == Login::Open || verdict == Verdict::SamePassword),

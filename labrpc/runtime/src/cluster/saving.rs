@@ -10,7 +10,7 @@ use std::sync::Arc;
 impl Cluster {
     /// Lets all later changes wait for a descriptor, until the node is told to stop. They are rare,
     /// and must be durable before the node acts on them.
-    pub fn outlast_shortages(mut self, journal: &Journal, stopper: &Stopper) -> Self {
+    pub(crate) fn outlast_shortages(mut self, journal: &Journal, stopper: &Stopper) -> Self {
         self.waiting = Some((Arc::clone(journal.shortages()), stopper.clone()));
         self
     }

@@ -9,13 +9,13 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 /// The usual size of a page of memory. If a system has another size, writes are only slower.
-pub const PAGE_BYTES: usize = 4096;
+pub(crate) const PAGE_BYTES: usize = 4096;
 
 /// For a longer frame, the copy into the aligned buffer would cost more than it saves.
 const MAX_FRAME: usize = 256 << 10;
 
 /// A second handle of a segment.
-pub struct DirectFile {
+pub(crate) struct DirectFile {
     /// `None` if the system or the file system can't write directly.
     file: Option<File>,
     /// The end of the frames so far, from the start of their last page on. In a segment that was
@@ -25,13 +25,13 @@ pub struct DirectFile {
 }
 
 impl DirectFile {
-    pub fn open(path: &Path) -> Self {
+    pub(crate) fn open(path: &Path) -> Self {
         Self { file: open(path), last_page: Vec::new(), buffer: Vec::new() }
     }
 
     /// Writes a frame at the position `at` of a file of `file_bytes`, with zeros up to the end of
     /// its last page. Returns false if the frame needs an ordinary write.
-    pub fn try_write(&mut self, frame: &[u8], at: u64, file_bytes: u64) -> io::Result<bool> {
+    pub(crate) fn try_write(&mut self, frame: &[u8], at: u64, file_bytes: u64) -> io::Result<bool> {
         let Some(file) = &self.file else { return Ok(false) };
         let before = (at % PAGE_BYTES as u64) as usize;
         let (start, length) =
@@ -59,7 +59,7 @@ impl DirectFile {
     }
 
     /// Notes that a frame is durable at the position `at`, in whichever way it was written.
-    pub fn on_appended(&mut self, frame: &[u8], at: u64) {
+    pub(crate) fn on_appended(&mut self, frame: &[u8], at: u64) {
         let in_last_page = ((at + frame.len() as u64) % PAGE_BYTES as u64) as usize;
         if let Some(start) = frame.len().checked_sub(in_last_page) {
             self.last_page.clear();

@@ -70,18 +70,18 @@ impl From<io::Error> for JournalError {
     }
 }
 
-pub fn is_disk_full(error: &io::Error) -> bool {
+pub(crate) fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
 /// Returns an error that isn't taken for a full disk, or for a shortage.
-pub fn final_error(error: io::Error) -> io::Error {
+pub(crate) fn final_error(error: io::Error) -> io::Error {
     let may_pass = is_disk_full(&error) || is_shortage(&error);
     if may_pass { io::Error::other(error.to_string()) } else { error }
 }
 
 /// Adds the path to an error of the system.
-pub trait Located<T> {
+pub(crate) trait Located<T> {
     fn located(self, path: &Path) -> io::Result<T>;
 }
 

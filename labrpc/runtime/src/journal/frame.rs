@@ -21,18 +21,18 @@ use std::ops::Range;
 
 /// Identifies a journal. It is drawn at random, so that clients can't store a value that looks like
 /// a frame.
-pub type JournalId = u64;
+pub(crate) type JournalId = u64;
 
-pub const HEADER_BYTES: usize = 28;
+pub(crate) const HEADER_BYTES: usize = 28;
 
-pub struct Frame<'a> {
+pub(crate) struct Frame<'a> {
     pub number: u64,
     pub payload: &'a [u8],
 }
 
 impl<'a> Frame<'a> {
     /// Reads the frame at the start of `bytes`. Returns `None` if there is no complete frame.
-    pub fn read(bytes: &'a [u8], id: JournalId) -> Option<Self> {
+    pub(crate) fn read(bytes: &'a [u8], id: JournalId) -> Option<Self> {
         let mut rest = bytes;
         if take_number(&mut rest)? != id {
             return None;
@@ -44,12 +44,12 @@ impl<'a> Frame<'a> {
         bytes.starts_with(&header(id, number, payload)).then_some(Self { number, payload })
     }
 
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         HEADER_BYTES + self.payload.len()
     }
 }
 
-pub fn header(id: JournalId, number: u64, payload: &[u8]) -> [u8; HEADER_BYTES] {
+pub(crate) fn header(id: JournalId, number: u64, payload: &[u8]) -> [u8; HEADER_BYTES] {
     let mut header = [0; HEADER_BYTES];
     for (at, part) in [id, number, payload.len() as u64].into_iter().enumerate() {
         header[8 * at..][..8].copy_from_slice(&part.to_le_bytes());
@@ -63,13 +63,13 @@ pub fn header(id: JournalId, number: u64, payload: &[u8]) -> [u8; HEADER_BYTES] 
 
 /// Returns the length of the payload behind a header, or `None` if the header has another id or
 /// number.
-pub fn payload_bytes(mut header: &[u8], id: JournalId, number: u64) -> Option<u64> {
+pub(crate) fn payload_bytes(mut header: &[u8], id: JournalId, number: u64) -> Option<u64> {
     let is_expected = take_number(&mut header)? == id && take_number(&mut header)? == number;
     take_number(&mut header).filter(|_| is_expected)
 }
 
 /// Returns whether `bytes` contain the header of a frame whose number is greater than `number`.
-pub fn has_later_frame(bytes: &[u8], id: JournalId, number: u64) -> bool {
+pub(crate) fn has_later_frame(bytes: &[u8], id: JournalId, number: u64) -> bool {
     let id = id.to_le_bytes();
     bytes.windows(16).any(|window| {
         window[0] == id[0]
@@ -80,7 +80,7 @@ pub fn has_later_frame(bytes: &[u8], id: JournalId, number: u64) -> bool {
 
 /// The result of all writes between two syncs: everything on the disk except the contents of the
 /// snapshot and of the kept records.
-pub struct Batch<'a> {
+pub(crate) struct Batch<'a> {
     pub snapshot: u64,
     pub kept: Range<u64>,
     pub repeated: Range<u64>,
@@ -90,7 +90,7 @@ pub struct Batch<'a> {
 
 impl<'a> Batch<'a> {
     /// Appends to `bytes` a batch with the state and the log of `disk`.
-    pub fn write(
+    pub(crate) fn write(
         bytes: &mut Vec<u8>,
         disk: &Disk,
         snapshot: u64,
@@ -112,7 +112,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns `None` if `payload` is not a batch.
-    pub fn read(mut payload: &'a [u8]) -> Option<Self> {
+    pub(crate) fn read(mut payload: &'a [u8]) -> Option<Self> {
         let mut number = || take_number(&mut payload);
         let snapshot = number()?;
         let (kept, repeated) = (number()?..number()?, number()?..number()?);
@@ -124,12 +124,12 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns the next record: first those that are repeated, then the new ones.
-    pub fn next_record(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn next_record(&mut self) -> Option<&'a [u8]> {
         let length = take_number(&mut self.records)?;
         take(&mut self.records, length)
     }
 
-    pub fn has_more_records(&self) -> bool {
+    pub(crate) fn has_more_records(&self) -> bool {
         !self.records.is_empty()
     }
 }

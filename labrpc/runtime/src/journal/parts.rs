@@ -43,7 +43,7 @@ use std::time::Duration;
 /// How long to wait before a write on a full disk is repeated.
 const RETRY: Duration = Duration::from_millis(200);
 
-pub struct PartFiles {
+pub(crate) struct PartFiles {
     folder: Folder,
     /// The file of each set.
     files: BTreeMap<u64, PartFile>,
@@ -164,7 +164,7 @@ enum Job {
 }
 
 impl PartFiles {
-    pub fn open(folder: &Folder) -> io::Result<Self> {
+    pub(crate) fn open(folder: &Folder) -> io::Result<Self> {
         let (jobs, inbox) = channel();
         let progress = Arc::<Progress>::default();
         let (writer, shared) = (folder.clone(), Arc::clone(&progress));
@@ -199,18 +199,18 @@ impl PartFiles {
         Ok(parts)
     }
 
-    pub fn bytes_on_disk(&self) -> u64 {
+    pub(crate) fn bytes_on_disk(&self) -> u64 {
         let others = self.unneeded.iter().map(|it| it.bytes).chain(self.spare.map(|it| it.1));
         self.files.values().map(|file| file.bytes).chain(others).sum()
     }
 
-    pub fn in_progress(&self) -> usize {
+    pub(crate) fn in_progress(&self) -> usize {
         self.progress.frames.load(Ordering::Acquire)
     }
 
     /// Writes a part. The parts of a set must come in order. Writing one again drops those behind
     /// it.
-    pub fn save(&mut self, set: u64, number: u32, part: &[u8]) {
+    pub(crate) fn save(&mut self, set: u64, number: u32, part: &[u8]) {
         self.next.take();
         let file = self.files.entry(set).or_insert_with(|| {
             // A forgotten set may still have its file.
@@ -246,7 +246,7 @@ impl PartFiles {
     }
 
     /// Reads a part. Returns `None` if it is missing or damaged.
-    pub fn read(&self, set: u64, number: u32) -> Part {
+    pub(crate) fn read(&self, set: u64, number: u32) -> Part {
         let place = self.place(set, number)?;
         let reader = &self.files[&set].reader;
         let ready = self.next.take().filter(|(next, _)| *next == place);
@@ -269,7 +269,7 @@ impl PartFiles {
 
     /// Forgets all sets but the given ones. [`delete_unneeded`](Self::delete_unneeded) deletes
     /// them.
-    pub fn keep(&mut self, sets: &[u64]) {
+    pub(crate) fn keep(&mut self, sets: &[u64]) {
         for (&set, file) in self.files.iter().filter(|(set, _)| !sets.contains(set)) {
             self.unneeded.push(Unneeded { set, bytes: file.bytes, is_due: false });
         }
@@ -277,7 +277,7 @@ impl PartFiles {
     }
 
     /// Notes that the last batch that has begun needs none of the forgotten sets.
-    pub fn begin_batch(&mut self) {
+    pub(crate) fn begin_batch(&mut self) {
         for file in &mut self.unneeded {
             file.is_due = true;
         }
@@ -285,7 +285,7 @@ impl PartFiles {
 
     /// Deletes the files of the sets that were forgotten before that batch, except for the largest.
     /// Call this when the batch is durable.
-    pub fn delete_unneeded(&mut self) {
+    pub(crate) fn delete_unneeded(&mut self) {
         let due: Vec<_> = self.unneeded.extract_if(.., |file| file.is_due).collect();
         for Unneeded { set, bytes, .. } in due {
             let mut file = (set, bytes);
@@ -301,13 +301,13 @@ impl PartFiles {
     }
 
     /// Returns whether a part can't be written because the disk is full.
-    pub fn is_stuck(&self) -> bool {
+    pub(crate) fn is_stuck(&self) -> bool {
         self.progress.stuck_at().is_some()
     }
 
     /// Lets the next [`wait`](Self::wait) wait for all parts that were saved before this call.
     /// A process usually saves its snapshot when none is in progress, and then nothing waits.
-    pub fn need_all(&mut self) {
+    pub(crate) fn need_all(&mut self) {
         self.needed = None;
         if self.in_progress() > 0 {
             self.need_all_jobs();
@@ -321,14 +321,14 @@ impl PartFiles {
     }
 
     /// Waits until all parts are durable, and the thread has done all other jobs.
-    pub fn wait_for_all(&mut self) -> io::Result<()> {
+    pub(crate) fn wait_for_all(&mut self) -> io::Result<()> {
         self.need_all_jobs();
         self.wait()
     }
 
     /// Waits until the parts are durable that the next snapshot [needs](Self::need_all). If the
     /// disk is full, or in a shortage, returns that error, and can be called again.
-    pub fn wait(&mut self) -> io::Result<()> {
+    pub(crate) fn wait(&mut self) -> io::Result<()> {
         while let Some(needed) = &self.needed {
             match needed.recv_timeout(RETRY) {
                 Ok(()) => self.needed = None,
@@ -347,7 +347,7 @@ impl PartFiles {
     }
 
     /// Returns an error if the thread could not write a part.
-    pub fn check(&mut self) -> io::Result<()> {
+    pub(crate) fn check(&mut self) -> io::Result<()> {
         let has_failed = self.thread.as_ref().is_none_or(JoinHandle::is_finished);
         if has_failed { self.failure() } else { Ok(()) }
     }

@@ -3,18 +3,18 @@
 use std::ops::Range;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Run {
+pub(crate) struct Run {
     pub segment: u64,
     pub records: Range<u64>,
 }
 
 /// The records of the log as runs, each in one segment. No record is in two runs.
 #[derive(Default)]
-pub struct Placement(Vec<Run>);
+pub(crate) struct Placement(Vec<Run>);
 
 impl Placement {
     /// Forgets all records outside of `kept`.
-    pub fn keep(&mut self, kept: &Range<u64>) {
+    pub(crate) fn keep(&mut self, kept: &Range<u64>) {
         self.0.retain_mut(|Run { records, .. }| {
             *records = records.start.max(kept.start)..records.end.min(kept.end);
             !records.is_empty()
@@ -22,7 +22,7 @@ impl Placement {
     }
 
     /// Notes that the newest copies of `placed` are in `segment`.
-    pub fn place(&mut self, placed: &Range<u64>, segment: u64) {
+    pub(crate) fn place(&mut self, placed: &Range<u64>, segment: u64) {
         if placed.is_empty() {
             return;
         }
@@ -43,7 +43,7 @@ impl Placement {
     }
 
     /// Returns a run in the oldest segment that is still needed.
-    pub fn oldest(&self) -> Option<&Run> {
+    pub(crate) fn oldest(&self) -> Option<&Run> {
         self.0.iter().min_by_key(|run| run.segment)
     }
 }

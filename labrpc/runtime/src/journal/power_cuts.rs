@@ -20,13 +20,13 @@ use tempfile::TempDir;
 type Image = BTreeMap<String, Vec<u8>>;
 
 /// Takes the place of a real sync in the unit tests.
-pub fn sync_file(_file: &File, path: &Path) -> io::Result<()> {
+pub(crate) fn sync_file(_file: &File, path: &Path) -> io::Result<()> {
     crate::tests::wait_at_gate(path);
     sync_open_folder(None, path)
 }
 
 /// Fails during a shortage. The journal calls this before it opens a file or starts a thread.
-pub fn take_resource(path: &Path) -> io::Result<()> {
+pub(crate) fn take_resource(path: &Path) -> io::Result<()> {
     let mut recorders = recorders();
     let Some(recorder) = recorders.iter_mut().find(|it| it.covers(path)) else { return Ok(()) };
     let is_refused = recorder.refusals & 1 == 1;
@@ -34,13 +34,13 @@ pub fn take_resource(path: &Path) -> io::Result<()> {
     if is_refused { Err(shortage("nothing is left".into())) } else { Ok(()) }
 }
 
-pub fn sync_open_folder(_folder: Option<&File>, path: &Path) -> io::Result<()> {
+pub(crate) fn sync_open_folder(_folder: Option<&File>, path: &Path) -> io::Result<()> {
     let mut recorders = recorders();
     recorders.iter_mut().find(|it| it.covers(path)).map_or(Ok(()), |it| it.on_sync(path))
 }
 
 /// Writes a frame to a file. If the file needs more space than there is, writes only a part.
-pub fn write_frame(mut file: &File, path: &Path, frame: &[u8]) -> io::Result<()> {
+pub(crate) fn write_frame(mut file: &File, path: &Path, frame: &[u8]) -> io::Result<()> {
     let growth =
         (file.stream_position()? + frame.len() as u64).saturating_sub(file.metadata()?.len());
     let missing = growth.saturating_sub(free_bytes(path)) as usize;
@@ -49,7 +49,7 @@ pub fn write_frame(mut file: &File, path: &Path, frame: &[u8]) -> io::Result<()>
 }
 
 /// Takes the place of [`fs::rename`].
-pub fn rename(old: &Path, new: impl AsRef<Path>) -> io::Result<()> {
+pub(crate) fn rename(old: &Path, new: impl AsRef<Path>) -> io::Result<()> {
     let mut recorders = recorders();
     let recorder = recorders.iter_mut().find(|recorder| recorder.covers(old));
     let files = recorder.map(|recorder| {
@@ -64,7 +64,7 @@ pub fn rename(old: &Path, new: impl AsRef<Path>) -> io::Result<()> {
     Ok(())
 }
 
-pub fn free_bytes(path: &Path) -> u64 {
+pub(crate) fn free_bytes(path: &Path) -> u64 {
     let recorders = recorders();
     let recorder = recorders.iter().find(|recorder| recorder.covers(path));
     let recorder = recorder.filter(|it| !it.hides_free_space);
@@ -78,7 +78,7 @@ fn recorders() -> MutexGuard<'static, Vec<Recorder>> {
     RECORDERS.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
-pub struct Recorder {
+pub(crate) struct Recorder {
     folder: PathBuf,
     rng: Rng,
     /// Each file has a number, which it keeps when its name changes.
@@ -123,7 +123,7 @@ impl Recorder {
         image
     }
 
-    pub fn used_bytes(&self) -> usize {
+    pub(crate) fn used_bytes(&self) -> usize {
         let files = fs::read_dir(&self.folder).unwrap().filter_map(|it| it.ok()?.metadata().ok());
         files.map(|file| file.len() as usize).sum()
     }
@@ -149,7 +149,7 @@ impl Recorder {
         Ok(())
     }
 
-    pub fn cut_power(&mut self) {
+    pub(crate) fn cut_power(&mut self) {
         let written: BTreeMap<_, _> =
             self.look().into_iter().map(|(name, bytes)| (self.files[&name], bytes)).collect();
         // The chance that an unsynced change is lost, in quarters.
@@ -189,7 +189,7 @@ fn read(folder: &Path) -> Image {
 }
 
 /// Creates a temporary folder, in memory where that is possible: without real syncs it is faster.
-pub fn new_folder() -> TempDir {
+pub(crate) fn new_folder() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
@@ -202,14 +202,14 @@ fn write(image: &Image) -> TempDir {
 }
 
 /// A journal whose folder is recorded.
-pub struct Recorded {
+pub(crate) struct Recorded {
     folder: TempDir,
     options: Options,
 }
 
 impl Recorded {
     /// Starts to record `folder`. All files in it count as durable.
-    pub fn new(folder: TempDir, options: Options, rng: Rng) -> Self {
+    pub(crate) fn new(folder: TempDir, options: Options, rng: Rng) -> Self {
         let mut recorder = Recorder {
             folder: folder.path().into(),
             rng,
@@ -231,26 +231,26 @@ impl Recorded {
         Self { folder, options }
     }
 
-    pub fn with_recorder<R>(&self, f: impl FnOnce(&mut Recorder) -> R) -> R {
+    pub(crate) fn with_recorder<R>(&self, f: impl FnOnce(&mut Recorder) -> R) -> R {
         let mut recorders = recorders();
         f(recorders.iter_mut().find(|recorder| recorder.folder == self.folder.path()).unwrap())
     }
 
     /// Makes the disk so small that this many bytes are free.
-    pub fn leave_free(&self, bytes: usize) {
+    pub(crate) fn leave_free(&self, bytes: usize) {
         self.with_recorder(|recorder| recorder.capacity = recorder.used_bytes() + bytes);
     }
 
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         self.folder.path()
     }
 
-    pub fn open(&self) -> Journal {
+    pub(crate) fn open(&self) -> Journal {
         Journal::open(self.folder.path(), self.options).unwrap()
     }
 
     /// Returns what the power cuts since the last call would have left.
-    pub fn after_power_cuts(&self) -> impl Iterator<Item = TempDir> + use<> {
+    pub(crate) fn after_power_cuts(&self) -> impl Iterator<Item = TempDir> + use<> {
         let images = self.with_recorder(|recorder| std::mem::take(&mut recorder.images));
         BTreeSet::from_iter(images).into_iter().map(|image| write(&image))
     }
@@ -298,7 +298,7 @@ impl Drop for Recorded {
 const SETS: std::ops::Range<u64> = 0..6;
 
 /// Returns what the tests save as this part.
-pub fn part_contents(set: u64, number: u32) -> Vec<u8> {
+pub(crate) fn part_contents(set: u64, number: u32) -> Vec<u8> {
     let number = u64::from(number);
     vec![(set * 32 + number + 1) as u8; ((set * 97 + number * 53) % 200) as usize]
 }
@@ -448,7 +448,10 @@ fn cut_power_at_rest(recorded: &Recorded, journal: Option<&mut Journal>) {
 }
 
 /// Syncs, and calls `meanwhile` when the batch has begun.
-pub fn sync_around(journal: &mut Journal, meanwhile: impl FnOnce(&mut Journal)) -> io::Result<()> {
+pub(crate) fn sync_around(
+    journal: &mut Journal,
+    meanwhile: impl FnOnce(&mut Journal),
+) -> io::Result<()> {
     let Some(mut batch) = journal.begin_batch()? else { return Ok(()) };
     meanwhile(journal);
     batch.write(&|| {});

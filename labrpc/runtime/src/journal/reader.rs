@@ -9,7 +9,7 @@ mod scan;
 mod tests;
 mod untouched;
 
-pub use untouched::read_untouched;
+pub(crate) use untouched::read_untouched;
 
 use super::error::{JournalError, Located};
 use super::files::{Kind, parse_format, parse_progress};

@@ -11,7 +11,7 @@ use std::fs;
 use std::ops::Range;
 
 /// The contents of a journal.
-pub struct Recovered {
+pub(crate) struct Recovered {
     pub disk: Disk,
     /// The number of the last batch; 0 if there is none.
     pub number: u64,
@@ -26,7 +26,7 @@ pub struct Recovered {
 
 /// Reads everything, makes it durable, and deletes all files that aren't needed. Batch `synced`
 /// must still be there.
-pub fn recover(folder: &Folder, synced: u64) -> Result<Recovered, JournalError> {
+pub(crate) fn recover(folder: &Folder, synced: u64) -> Result<Recovered, JournalError> {
     let (segments, number) = read_segments(folder, synced)?;
     let mut replay = Replay { log: 1..1, ..Replay::default() };
     for segment in &segments {
@@ -133,7 +133,7 @@ fn read_segments(folder: &Folder, synced: u64) -> Result<(Vec<StoredSegment>, u6
     Ok((segments, last))
 }
 
-pub fn length_without_zeros(bytes: &[u8]) -> usize {
+pub(crate) fn length_without_zeros(bytes: &[u8]) -> usize {
     // Whole blocks first: a comparison is quick in debug builds, too.
     const ZEROS: [u8; 4096] = [0; 4096];
     let mut rest = bytes;

@@ -8,7 +8,7 @@ use std::io::{self, Seek, SeekFrom, Write};
 use std::path::PathBuf;
 
 /// A file with frames, and zeros behind them.
-pub struct Segment {
+pub(crate) struct Segment {
     pub number: u64,
     path: PathBuf,
     file: File,
@@ -20,13 +20,13 @@ pub struct Segment {
 }
 
 impl Segment {
-    pub fn new(number: u64, path: PathBuf, file: File, used: u64, bytes: u64) -> Self {
+    pub(crate) fn new(number: u64, path: PathBuf, file: File, used: u64, bytes: u64) -> Self {
         Self { number, direct: DirectFile::open(&path), path, file, used, bytes }
     }
 
     /// Opens a segment that was read. Writes its last frame again, and zeros over the `rest` bytes
     /// behind it.
-    pub fn reopen(
+    pub(crate) fn reopen(
         folder: &Folder,
         number: u64,
         last: &[u8],
@@ -51,7 +51,7 @@ impl Segment {
     ///
     /// Some file systems need new space even to overwrite a file. If there is none, nothing has
     /// changed.
-    pub fn append(&mut self, frame: &mut Vec<u8>) -> io::Result<()> {
+    pub(crate) fn append(&mut self, frame: &mut Vec<u8>) -> io::Result<()> {
         if !self.direct.try_write(frame, self.used, self.bytes).located(&self.path)? {
             self.write_through_cache(frame).located(&self.path)?;
         }
@@ -76,12 +76,12 @@ impl Segment {
     }
 
     /// Cuts off all zeros except for the first `room`.
-    pub fn shrink(&mut self, room: u64) -> io::Result<()> {
+    pub(crate) fn shrink(&mut self, room: u64) -> io::Result<()> {
         self.bytes = self.used + room;
         self.file.set_len(self.bytes).located(&self.path)
     }
 
-    pub fn room(&self) -> u64 {
+    pub(crate) fn room(&self) -> u64 {
         self.bytes - self.used
     }
 }

@@ -61,7 +61,7 @@ fn overwrite(path: &Path, contents: &str) -> io::Result<bool> {
 
 /// Reads a small file, and syncs it. After a crash of the process alone, an overwritten file may be
 /// in memory only.
-pub fn read_durably(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn read_durably(path: &Path) -> io::Result<Vec<u8>> {
     // Windows syncs only files that can be written.
     let mut file = OpenOptions::new().read(true).write(cfg!(windows)).open(path)?;
     let mut contents = Vec::new();

@@ -16,7 +16,7 @@ use std::thread::{Builder, JoinHandle};
 const MAX_OLD: usize = 2;
 
 /// The segment that follows the current one.
-pub struct Spare {
+pub(crate) struct Spare {
     folder: Folder,
     bytes: u64,
     state: State,
@@ -37,7 +37,7 @@ enum State {
 }
 
 impl Spare {
-    pub fn new(folder: &Folder, bytes: u64) -> Self {
+    pub(crate) fn new(folder: &Folder, bytes: u64) -> Self {
         Self {
             folder: folder.clone(),
             bytes,
@@ -50,17 +50,17 @@ impl Spare {
     }
 
     /// Returns whether [`take`](Self::take) has a segment of the usual size at once.
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         matches!(self.state, State::Ready(_)) && !self.is_disk_full
     }
 
     /// Notes that the rest of a segment stays unused, so that it needn't be overwritten.
-    pub fn note_zeros(&mut self, segment: &Segment) {
+    pub(crate) fn note_zeros(&mut self, segment: &Segment) {
         self.zeros = (segment.number, segment.used..segment.bytes);
     }
 
     /// Starts to create segment `number`, unless the spare segment is ready or in progress.
-    pub fn start(&mut self, number: u64) -> io::Result<()> {
+    pub(crate) fn start(&mut self, number: u64) -> io::Result<()> {
         match &self.state {
             // Deleting old segments has made enough room.
             State::Ready(segment) if !self.is_short(segment) => self.is_disk_full = false,
@@ -76,7 +76,7 @@ impl Spare {
 
     /// Starts to give a missing or short segment this size, if the disk has space for that. An
     /// attempt that must fail would take all space for a moment, and lose what the segment had.
-    pub fn enlarge(&mut self, number: u64, bytes: u64) -> io::Result<()> {
+    pub(crate) fn enlarge(&mut self, number: u64, bytes: u64) -> io::Result<()> {
         if matches!(self.state, State::InProgress(_))
             || self.room().saturating_add(self.folder.free_bytes()) < bytes
         {
@@ -121,7 +121,7 @@ impl Spare {
     }
 
     /// Takes a segment that no batch needs, to use it again or to delete it.
-    pub fn recycle(&mut self, number: u64, bytes: u64) -> io::Result<()> {
+    pub(crate) fn recycle(&mut self, number: u64, bytes: u64) -> io::Result<()> {
         if self.old.len() < MAX_OLD {
             self.old.push((number, bytes));
             return Ok(());
@@ -130,7 +130,7 @@ impl Spare {
     }
 
     /// Deletes all old segments. Their space may become free a little later.
-    pub fn discard_old(&mut self) -> io::Result<()> {
+    pub(crate) fn discard_old(&mut self) -> io::Result<()> {
         while let Some((number, bytes)) = self.old.pop() {
             self.discard(number, bytes)?;
         }
@@ -146,7 +146,7 @@ impl Spare {
     }
 
     /// Notes whether the thread has finished. Returns errors except for a full disk or a shortage.
-    pub fn poll(&mut self) -> io::Result<()> {
+    pub(crate) fn poll(&mut self) -> io::Result<()> {
         if matches!(&self.state, State::InProgress(thread) if thread.is_finished()) {
             self.wait()?;
         }
@@ -154,7 +154,7 @@ impl Spare {
     }
 
     /// Waits until the thread has finished.
-    pub fn wait(&mut self) -> io::Result<()> {
+    pub(crate) fn wait(&mut self) -> io::Result<()> {
         self.state = match mem::replace(&mut self.state, State::Missing) {
             State::InProgress(thread) => {
                 let result = thread.join().expect("the thread doesn't panic");
@@ -179,7 +179,7 @@ impl Spare {
 
     /// Returns segment `number`. On a full disk, it can be smaller than others. If there isn't even
     /// space for `needed` bytes, returns that error.
-    pub fn take(&mut self, number: u64, needed: u64) -> io::Result<Segment> {
+    pub(crate) fn take(&mut self, number: u64, needed: u64) -> io::Result<Segment> {
         self.wait()?;
         if let State::Ready(segment) = mem::replace(&mut self.state, State::Missing) {
             return Ok(segment);
@@ -200,7 +200,7 @@ impl Spare {
     }
 
     /// Frees the space of an old segment at once. Returns false if there is none.
-    pub fn delete_old(&mut self) -> io::Result<bool> {
+    pub(crate) fn delete_old(&mut self) -> io::Result<bool> {
         let Some((number, _)) = self.old.pop() else { return Ok(false) };
         self.folder.remove(Kind::Segment, number)?;
         self.folder.sync()?;
@@ -209,7 +209,7 @@ impl Spare {
 
     /// Frees `bytes` on a full disk, or less if there aren't so many: deletes an old segment, or
     /// cuts off the end of the next one. Returns whether it has freed anything.
-    pub fn make_room(&mut self, bytes: u64) -> io::Result<bool> {
+    pub(crate) fn make_room(&mut self, bytes: u64) -> io::Result<bool> {
         let was_in_progress = matches!(self.state, State::InProgress(_));
         self.wait()?;
         self.is_disk_full = true;
@@ -233,12 +233,12 @@ impl Spare {
     }
 
     /// Returns how many bytes of batches fit into the spare segment and the old ones.
-    pub fn room(&self) -> u64 {
+    pub(crate) fn room(&self) -> u64 {
         let next = if let State::Ready(segment) = &self.state { segment.bytes } else { 0 };
         next + self.old.iter().map(|(_, bytes)| bytes).sum::<u64>()
     }
 
-    pub fn bytes_on_disk(&self) -> u64 {
+    pub(crate) fn bytes_on_disk(&self) -> u64 {
         self.room() + if matches!(self.state, State::InProgress(_)) { self.bytes } else { 0 }
     }
 }

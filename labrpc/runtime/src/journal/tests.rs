@@ -10,20 +10,20 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-pub const SMALL: Options = Options { segment_bytes: 1024 };
+pub(crate) const SMALL: Options = Options { segment_bytes: 1024 };
 
 fn open(folder: &Path) -> Result<Journal, JournalError> {
     Journal::open(folder, SMALL)
 }
 
-pub fn new_journal() -> (TempDir, Journal) {
+pub(crate) fn new_journal() -> (TempDir, Journal) {
     let folder = new_folder();
     let journal = open(folder.path()).unwrap();
     (folder, journal)
 }
 
 /// Returns a new journal in a recorded folder, when its spare segment is ready.
-pub fn recorded_journal(options: Options) -> (Recorded, Journal) {
+pub(crate) fn recorded_journal(options: Options) -> (Recorded, Journal) {
     let recorded = Recorded::new(new_folder(), options, Rng::new(1));
     let mut journal = recorded.open();
     journal.writer_mut().spare.wait().unwrap();
@@ -31,7 +31,7 @@ pub fn recorded_journal(options: Options) -> (Recorded, Journal) {
 }
 
 /// Appends a record, and makes it durable.
-pub fn commit(journal: &mut Journal, record: &[u8]) {
+pub(crate) fn commit(journal: &mut Journal, record: &[u8]) {
     journal.append(journal.log().end, record);
     journal.sync().unwrap();
 }

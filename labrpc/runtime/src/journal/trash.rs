@@ -12,13 +12,13 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::Builder;
 
 /// How much space is freed at once.
-pub const STEP_BYTES: u64 = 4 << 20;
+pub(crate) const STEP_BYTES: u64 = 4 << 20;
 
 /// How many files can wait. Each takes one of the few descriptors that a server reserves.
 const MAX_FILES: usize = 16;
 
 /// Cuts a file to this length, unless it is shorter.
-pub fn cut_in_steps(file: &File, bytes: u64) -> io::Result<()> {
+pub(crate) fn cut_in_steps(file: &File, bytes: u64) -> io::Result<()> {
     let mut length = file.metadata()?.len();
     while length > bytes {
         length = length.saturating_sub(STEP_BYTES).max(bytes);
@@ -29,7 +29,7 @@ pub fn cut_in_steps(file: &File, bytes: u64) -> io::Result<()> {
 
 /// Empties deleted files in a thread, which ends with the last clone.
 #[derive(Clone)]
-pub struct Trash {
+pub(crate) struct Trash {
     files: SyncSender<DeletedFile>,
     bytes: Arc<AtomicU64>,
 }
@@ -42,7 +42,7 @@ struct DeletedFile {
 }
 
 impl Trash {
-    pub fn start() -> io::Result<Self> {
+    pub(crate) fn start() -> io::Result<Self> {
         let (files, receiver) = sync_channel::<DeletedFile>(MAX_FILES);
         let empty = move || {
             for deleted in receiver {
@@ -56,13 +56,13 @@ impl Trash {
 
     /// Takes an open file of this size, whose deletion is durable. Frees it at once if too many
     /// others wait.
-    pub fn add(&self, file: File, bytes: u64) {
+    pub(crate) fn add(&self, file: File, bytes: u64) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         let _ = self.files.try_send(DeletedFile { file, bytes, total: Arc::clone(&self.bytes) });
     }
 
     /// Returns the size of the files whose space will soon be free.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 }

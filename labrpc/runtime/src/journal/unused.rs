@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 /// Returns whether a journal can have a file with this name.
-pub fn is_journal_file(path: &Path) -> bool {
+pub(crate) fn is_journal_file(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default();
     ["format", "format.new", "lock", "synced"].iter().any(|it| name == *it)
         || [Kind::Segment, Kind::Snapshot, Kind::Parts].iter().any(|it| it.number(name).is_some())
@@ -16,7 +16,7 @@ pub fn is_journal_file(path: &Path) -> bool {
 
 /// Returns whether a file is one that [`Journal::open`](super::Journal::open) creates, and shows no
 /// trace of a batch.
-pub fn is_unused_file(path: &Path) -> io::Result<bool> {
+pub(crate) fn is_unused_file(path: &Path) -> io::Result<bool> {
     const PIECE_BYTES: u64 = 1 << 20;
 
     let name = path.file_name().unwrap_or_default();
@@ -41,7 +41,7 @@ pub fn is_unused_file(path: &Path) -> io::Result<bool> {
 }
 
 /// Returns whether a folder has a journal that shows no batch after its first.
-pub fn has_only_first_batch(folder: &Path) -> bool {
+pub(crate) fn has_only_first_batch(folder: &Path) -> bool {
     // After a power cut, the file may have no number yet.
     fs::read(folder.join("synced")).is_ok_and(|bytes| parse_progress(&bytes).unwrap_or(0) <= 1)
 }

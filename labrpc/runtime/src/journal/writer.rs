@@ -17,7 +17,7 @@ use std::{io, mem};
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// The files that a batch changes.
-pub struct Writer {
+pub(crate) struct Writer {
     /// The number of the last durable batch.
     pub number: u64,
     /// The number of the batch that saved the snapshot; 0 if there is none.
@@ -37,7 +37,7 @@ pub struct Writer {
 }
 
 /// An encoded batch, with the files that it needs.
-pub struct RunningBatch {
+pub(crate) struct RunningBatch {
     pub(super) writer: Box<Writer>,
     pub(super) writes: Writes,
     /// The size of its new records.
@@ -54,7 +54,7 @@ pub struct RunningBatch {
 impl RunningBatch {
     /// Makes the batch durable. [`Journal::end_batch`](super::Journal::end_batch) reports errors.
     /// Calls `on_progress` after a new snapshot and after a new segment, which have their own syncs.
-    pub fn write(&mut self, on_progress: &dyn Fn()) {
+    pub(crate) fn write(&mut self, on_progress: &dyn Fn()) {
         let writer = &mut self.writer;
         self.result = writer.write(self.snapshot.as_deref(), on_progress).and_then(|is_first| {
             writer.tidy(self.snapshot.is_some(), &self.records, is_first).map_err(final_error)
@@ -63,18 +63,18 @@ impl RunningBatch {
 }
 
 impl Writer {
-    pub fn segments_bytes(&self) -> u64 {
+    pub(crate) fn segments_bytes(&self) -> u64 {
         self.full.iter().map(|(_, bytes)| bytes).sum::<u64>() + self.current.bytes
     }
 
     /// Returns how much the segments can take, if one stays unused.
-    pub fn room_beside_reserve(&self) -> u64 {
+    pub(crate) fn room_beside_reserve(&self) -> u64 {
         (self.current.room() + self.spare.bytes_on_disk()).saturating_sub(self.segment_bytes)
     }
 
     /// Encodes the next batch. `is_urgent` says that a full disk needs the space of the oldest
     /// segment.
-    pub fn encode(
+    pub(crate) fn encode(
         mut self: Box<Self>,
         disk: &Disk,
         writes: Writes,

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek};
 
 /// Watches one thread from another.
-pub struct Load {
+pub(crate) struct Load {
     /// The thread's file `stat`, on Linux. Elsewhere, only the time of the whole process is known.
     stat: Option<File>,
     /// The CPU time at the last look, in hundredths of a second.
@@ -14,7 +14,7 @@ pub struct Load {
 
 impl Load {
     /// Fails if the process has no free descriptor.
-    pub fn of_this_thread() -> io::Result<Self> {
+    pub(crate) fn of_this_thread() -> io::Result<Self> {
         match File::open("/proc/thread-self/stat") {
             Err(error) if lacks_descriptors(&error) => Err(error),
             stat => Ok(Self { stat: stat.ok(), used: None }),
@@ -23,7 +23,7 @@ impl Load {
 
     /// Returns whether the thread wants the CPU now, or has used it since the last call. Returns
     /// true if the system doesn't tell.
-    pub fn is_working(&mut self) -> bool {
+    pub(crate) fn is_working(&mut self) -> bool {
         let (is_runnable, used) = match self.stat.as_mut().and_then(read_stat) {
             Some((is_runnable, used)) => (is_runnable, Some(used)),
             None => (false, process_time()),

@@ -28,7 +28,7 @@ pub(super) struct Name {
 }
 
 impl Name {
-    pub fn new(text: &str, resolver: Resolver, allows_remote: bool) -> Self {
+    pub(crate) fn new(text: &str, resolver: Resolver, allows_remote: bool) -> Self {
         let mut name = Self {
             text: text.into(),
             resolver: None,
@@ -48,7 +48,7 @@ impl Name {
     }
 
     /// Starts a lookup in the background, unless the last one is recent.
-    pub fn refresh(&mut self, now: Instant) {
+    pub(crate) fn refresh(&mut self, now: Instant) {
         if let Some(resolver) = self.resolver
             && now >= self.next_lookup
         {
@@ -86,7 +86,7 @@ impl Name {
 
     /// Returns the next address for a link, or `None` if it has tried all that are known. Fails if
     /// no address is known and the last lookup has failed.
-    pub fn next_address(&mut self, tried: &[SocketAddr]) -> io::Result<Option<SocketAddr>> {
+    pub(crate) fn next_address(&mut self, tried: &[SocketAddr]) -> io::Result<Option<SocketAddr>> {
         self.take_lookup();
         if self.addresses.is_empty()
             && let Some(error) = &self.error
@@ -102,7 +102,7 @@ impl Name {
     }
 
     /// Leads new links to an address that has sent bytes, if the host still has that address.
-    pub fn on_answer(&mut self, now: Instant, address: SocketAddr) {
+    pub(crate) fn on_answer(&mut self, now: Instant, address: SocketAddr) {
         if self.addresses.contains(&address) {
             self.preferred = Some(address);
             self.answered_at = now;
@@ -110,7 +110,7 @@ impl Name {
     }
 
     /// Leads new links away from an address. If many links fail there, only the first one counts.
-    pub fn on_failure(&mut self, now: Instant, address: SocketAddr) {
+    pub(crate) fn on_failure(&mut self, now: Instant, address: SocketAddr) {
         if self.preferred == Some(address) {
             self.preferred = self.after(address);
         }

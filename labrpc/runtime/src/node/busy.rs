@@ -36,7 +36,7 @@ pub(super) struct Busy {
 
 impl Busy {
     /// Begins to send keepalives for the calling thread, if there are options for them.
-    pub fn new(
+    pub(crate) fn new(
         options: Option<KeepaliveOptions>,
         stopper: &Stopper,
         clock: Clock,
@@ -55,13 +55,13 @@ impl Busy {
     }
 
     /// Notes that the loop is about to wait for events.
-    pub fn begin_wait(&mut self) {
+    pub(crate) fn begin_wait(&mut self) {
         if let Some(stalls) = &mut self.stalls {
             stalls.on_wait();
         }
     }
 
-    pub fn begin_turn(&mut self, now: Instant) {
+    pub(crate) fn begin_turn(&mut self, now: Instant) {
         self.polled_at = Some(now);
         if let Some(stalls) = &mut self.stalls {
             stalls.on_events(now);
@@ -72,28 +72,28 @@ impl Busy {
     }
 
     /// Returns whether a timer that is due must wait for the next turn.
-    pub fn puts_off_timer(&mut self, now: Instant) -> bool {
+    pub(crate) fn puts_off_timer(&mut self, now: Instant) -> bool {
         self.timer.puts_off(now.since(self.polled_at.unwrap_or(now)))
     }
 
     /// Notes that the loop waits for a sync of this many bytes.
-    pub fn begin_sync(&self, bytes: u64) {
+    pub(crate) fn begin_sync(&self, bytes: u64) {
         if let Some(keepalive) = &self.keepalive {
             keepalive.begin_sync(bytes);
         }
     }
 
-    pub fn looks(&self) -> u32 {
+    pub(crate) fn looks(&self) -> u32 {
         self.keepalive.as_ref().map_or(0, Keepalive::looks)
     }
 
     /// Returns about how long the process has run since it had this many looks, at most.
-    pub fn time_awake_since(&self, looks: u32) -> Option<Duration> {
+    pub(crate) fn time_awake_since(&self, looks: u32) -> Option<Duration> {
         let looks = self.keepalive.as_ref()?.looks().wrapping_sub(looks);
         Some(self.interval.saturating_mul(looks.saturating_add(1)))
     }
 
-    pub fn end_sync(&self) {
+    pub(crate) fn end_sync(&self) {
         if let Some(keepalive) = &self.keepalive {
             keepalive.end_sync();
         }

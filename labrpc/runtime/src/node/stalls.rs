@@ -27,17 +27,17 @@ pub(super) struct StallWatch {
 
 impl StallWatch {
     /// Also returns the function with which the other thread reports a sign of life.
-    pub fn new(clock: Clock) -> (Self, impl Fn() + Send) {
+    pub(crate) fn new(clock: Clock) -> (Self, impl Fn() + Send) {
         let rule = Arc::new(Mutex::new(FreezeRule::default()));
         let watch = Self { rule: rule.clone(), next_look: Instant::ZERO, working_since: None };
         (watch, move || rule.lock().unwrap_or_else(PoisonError::into_inner).on_life(clock.now()))
     }
 
-    pub fn on_events(&mut self, now: Instant) {
+    pub(crate) fn on_events(&mut self, now: Instant) {
         self.working_since = Some(now);
     }
 
-    pub fn on_wait(&mut self) {
+    pub(crate) fn on_wait(&mut self) {
         self.working_since = None;
     }
 

@@ -3,27 +3,27 @@
 use crate::{links, side_port};
 use mio::Token;
 
-pub const WAKER: Token = Token(0);
-pub const SERVERS: Token = Token(1);
-pub const CLIENTS: Token = Token(2);
+pub(crate) const WAKER: Token = Token(0);
+pub(crate) const SERVERS: Token = Token(1);
+pub(crate) const CLIENTS: Token = Token(2);
 /// From here on, tokens alternate between three kinds of connections: to servers, from servers, and
 /// from clients.
 const CONNECTIONS: usize = 3;
 
-pub fn to_server(number: usize) -> Token {
+pub(crate) fn to_server(number: usize) -> Token {
     Token(CONNECTIONS + 3 * number)
 }
 
-pub fn from_server(number: usize) -> Token {
+pub(crate) fn from_server(number: usize) -> Token {
     Token(CONNECTIONS + 3 * number + 1)
 }
 
-pub fn client(number: usize) -> Token {
+pub(crate) fn client(number: usize) -> Token {
     Token(CONNECTIONS + 3 * number + 2)
 }
 
 /// What a token stands for. Connections have their numbers.
-pub enum Source {
+pub(crate) enum Source {
     Waker,
     PortForServers,
     PortForClients,
@@ -36,7 +36,7 @@ pub enum Source {
 
 impl Source {
     #[inline]
-    pub fn of(token: Token) -> Self {
+    pub(crate) fn of(token: Token) -> Self {
         match token {
             WAKER => Self::Waker,
             SERVERS => Self::PortForServers,

@@ -73,7 +73,7 @@ pub(super) enum State {
 }
 
 impl Outgoing {
-    pub fn new(name: &str, address: Option<SocketAddr>) -> Self {
+    pub(crate) fn new(name: &str, address: Option<SocketAddr>) -> Self {
         let (state, pause) = (State::Waiting(Instant::ZERO), RETRY.start);
         Self {
             name: name.into(),
@@ -91,7 +91,7 @@ impl Outgoing {
     }
 
     /// Returns the address to try now. After a failure, that is the next one of a host name.
-    pub fn next_address(&mut self, is_encrypted: bool) -> io::Result<SocketAddr> {
+    pub(crate) fn next_address(&mut self, is_encrypted: bool) -> io::Result<SocketAddr> {
         if let Some(found) = self.lookups.take() {
             match found.and_then(|found| choose(found, self.address, is_encrypted)) {
                 Ok(address) => self.address = Some(address),
@@ -107,7 +107,7 @@ impl Outgoing {
 
     /// Reads from the open connection. The other side sends only confirmations and proofs there,
     /// and the reason why it closes the connection.
-    pub fn read_replies(&mut self, now: Instant, guard: &Guard) -> Result<(), String> {
+    pub(crate) fn read_replies(&mut self, now: Instant, guard: &Guard) -> Result<(), String> {
         let State::Open { stream, replies, .. } = &mut self.state else { return Ok(()) };
         let mut stream = stream.lock();
         let invalid = |error| format!("its answer is invalid: {error}");
@@ -144,14 +144,14 @@ impl Outgoing {
     }
 
     /// Returns whether a program runs at the server's address that sends no confirmations.
-    pub fn has_earlier_program(&self, now: Instant) -> bool {
+    pub(crate) fn has_earlier_program(&self, now: Instant) -> bool {
         let State::Open { since, .. } = self.state else { return false };
         // After a restart, the same program needs a moment for its first confirmation.
         self.confirmation.is_none_or(|it| it.at < since && now.since(since) >= ROLLBACK_DELAY)
     }
 
     /// Returns where the server is, for the log.
-    pub fn place(&self) -> String {
+    pub(crate) fn place(&self) -> String {
         let name = self.name.as_str();
         match self.address.map(|address| address.to_string()) {
             Some(address) if address != name => format!("{name} ({address})"),

@@ -23,12 +23,12 @@ pub(super) struct Proofs {
 }
 
 impl Proofs {
-    pub fn new(expected: Challenge, guard: &Guard) -> Self {
+    pub(crate) fn new(expected: Challenge, guard: &Guard) -> Self {
         let is_awaited = !guard.record.keys.is_empty();
         Self { is_awaited, expected: Some(expected), ..Self::default() }
     }
 
-    pub fn on_challenge(&mut self, nonce: [u8; 16]) -> Result<(), String> {
+    pub(crate) fn on_challenge(&mut self, nonce: [u8; 16]) -> Result<(), String> {
         let mut challenge = self.expected.take().ok_or("it has sent a second challenge")?;
         challenge.nonce = nonce;
         self.challenge = Some(challenge);
@@ -36,7 +36,7 @@ impl Proofs {
     }
 
     /// Returns the frame with this server's proof. It is empty without a challenge.
-    pub fn frame(&self, keys: &Keys) -> Vec<u8> {
+    pub(crate) fn frame(&self, keys: &Keys) -> Vec<u8> {
         let mut bytes = Vec::new();
         if let Some(challenge) = &self.challenge {
             let proof = keys.prove(challenge, Side::Caller);
@@ -45,14 +45,14 @@ impl Proofs {
         bytes
     }
 
-    pub fn on_proof(&mut self, proof: Proof, guard: &Guard) -> Result<(), String> {
+    pub(crate) fn on_proof(&mut self, proof: Proof, guard: &Guard) -> Result<(), String> {
         self.answer = proof;
         self.is_proven |= self.verdict(&guard.record.keys) != Verdict::Unproven;
         self.end_wait(guard)
     }
 
     /// Lets the messages leave, because the listener has given its proof, or won't give any.
-    pub fn end_wait(&mut self, guard: &Guard) -> Result<(), String> {
+    pub(crate) fn end_wait(&mut self, guard: &Guard) -> Result<(), String> {
         if guard.distrusts_listeners() && !self.is_proven {
             return Err(UNPROVEN.into());
         }
@@ -68,12 +68,12 @@ impl Proofs {
 
 impl Peers {
     /// Returns the numbers of the members, without this server.
-    pub fn other_members(&self) -> impl Iterator<Item = u16> {
+    pub(crate) fn other_members(&self) -> impl Iterator<Item = u16> {
         self.members.iter().map(|it| it.0).filter(|it| *it != self.me)
     }
 
     /// Returns what the latest proof from a server's address shows.
-    pub fn verdict(&self, server: u16, keys: &Keys) -> Verdict {
+    pub(crate) fn verdict(&self, server: u16, keys: &Keys) -> Verdict {
         match self.outgoing.get(&server.into()) {
             Some(peer) if matches!(peer.state, State::Open { .. }) => peer.proofs.verdict(keys),
             _ => Verdict::Unproven,
@@ -82,7 +82,7 @@ impl Peers {
 
     /// Closes the connections that lack a proof which they need by now. Repeats the proofs while
     /// the passwords may differ.
-    pub fn review_proofs(&mut self, now: Instant, guard: &Guard) {
+    pub(crate) fn review_proofs(&mut self, now: Instant, guard: &Guard) {
         let keys = &guard.record.keys;
         for number in self.others() {
             let peer = &self.outgoing[&number];

@@ -12,13 +12,13 @@ type Attempt<P> =
     dyn FnMut(&mut P, &mut Context<'_, <P as Process>::Message>) -> Option<Answer> + Send;
 
 /// A closure that runs until it has a result, or its caller has left.
-pub struct Call<P: Process> {
+pub(crate) struct Call<P: Process> {
     attempt: Box<Attempt<P>>,
     caller: Weak<()>,
 }
 
 impl<P: Process + 'static> Call<P> {
-    pub fn new<T: Send + 'static>(
+    pub(crate) fn new<T: Send + 'static>(
         mut attempt: impl FnMut(&mut P, &mut Context<'_, P::Message>) -> Option<T> + Send + 'static,
         results: Sender<T>,
         caller: Weak<()>,
@@ -31,7 +31,7 @@ impl<P: Process + 'static> Call<P> {
     }
 }
 
-pub struct Calls<P: Process> {
+pub(crate) struct Calls<P: Process> {
     new: Receiver<Call<P>>,
     open: Vec<Call<P>>,
     /// These wait for the next sync.
@@ -39,7 +39,7 @@ pub struct Calls<P: Process> {
 }
 
 impl<P: Process> Calls<P> {
-    pub fn new(new: Receiver<Call<P>>) -> Self {
+    pub(crate) fn new(new: Receiver<Call<P>>) -> Self {
         Self { new, open: Vec::new(), answers: Vec::new() }
     }
 

@@ -18,7 +18,7 @@ fn claim(servers: &Servers, id: Option<u64>, membership: Membership) -> TcpStrea
     send(hello, servers.connect())
 }
 
-pub fn send<C: Write>(hello: Hello, mut connection: C) -> C {
+pub(crate) fn send<C: Write>(hello: Hello, mut connection: C) -> C {
     let mut bytes = PREAMBLE.to_vec();
     write_frame(Kind::Hello, &mut bytes, |bytes| hello.encode_into(bytes));
     connection.write_all(&bytes).unwrap();
@@ -61,7 +61,7 @@ impl Answerer {
 }
 
 /// Accepts the first server's connection with the certificate of `server`, and reads its greeting.
-pub fn accept_encrypted(
+pub(crate) fn accept_encrypted(
     listener: &TcpListener,
     folder: &TempDir,
     server: u16,
@@ -75,7 +75,7 @@ pub fn accept_encrypted(
 }
 
 /// Waits for the reason why the server closes a connection.
-pub fn final_refusal(mut socket: TcpStream) -> String {
+pub(crate) fn final_refusal(mut socket: TcpStream) -> String {
     let mut bytes = Vec::new();
     socket.read_to_end(&mut bytes).unwrap();
     let mut frames = FrameReader::default();

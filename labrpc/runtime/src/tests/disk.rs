@@ -7,14 +7,14 @@ use std::fs;
 
 /// Returns the first of two servers and its options. The test plays the second one, at the returned
 /// port.
-pub fn first_of_two(folder: &Path) -> (Node, Options, TcpListener) {
+pub(crate) fn first_of_two(folder: &Path) -> (Node, Options, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let options = options(&[free_addresses(1)[0], listener.local_addr().unwrap()], folder);
     (Node::new(options.clone()).unwrap(), options, listener)
 }
 
 /// Introduces itself as the second server, which has the id of the cluster. Returns the refusal.
-pub fn join(options: &Options) -> String {
+pub(crate) fn join(options: &Options) -> String {
     say_hello(&hello(&options.servers, 1, Membership::Joined(7)), connect(options.listen))
 }
 

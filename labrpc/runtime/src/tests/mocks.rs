@@ -10,10 +10,10 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
 /// The size of a message that doesn't fit into the buffers on the way.
-pub const LARGE: usize = 6 << 20;
+pub(crate) const LARGE: usize = 6 << 20;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Message(pub Bytes);
+pub(crate) struct Message(pub Bytes);
 
 impl Wire for Message {
     fn kind(&self) -> labrpc::Kind {
@@ -22,7 +22,7 @@ impl Wire for Message {
 }
 
 /// Sends a large message to every other server, until each has sent one.
-pub struct Talker {
+pub(crate) struct Talker {
     servers: u16,
     next: Instant,
     pub pause: Duration,
@@ -31,12 +31,12 @@ pub struct Talker {
 }
 
 impl Talker {
-    pub fn new(servers: u16, next: Instant, done: Sender<NodeId>) -> Self {
+    pub(crate) fn new(servers: u16, next: Instant, done: Sender<NodeId>) -> Self {
         Self { servers, next, pause: SECOND / 8, heard: Vec::new(), done }
     }
 
     /// Returns a process that sends nothing by itself.
-    pub fn silent(servers: u16) -> Self {
+    pub(crate) fn silent(servers: u16) -> Self {
         Self::new(servers, Instant::ZERO + 1000 * SECOND, channel().0)
     }
 
@@ -75,7 +75,7 @@ impl Process for Talker {
 
 /// Sends back what clients send. Also writes to the disk, and tells the other servers.
 #[derive(Default)]
-pub struct Echo {
+pub(crate) struct Echo {
     pub answers: Vec<(usize, Vec<u8>)>,
     /// How many bytes have arrived since the last step.
     pub received: usize,

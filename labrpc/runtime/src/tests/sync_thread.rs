@@ -21,7 +21,7 @@ fn close_gate(folder: &Path) -> Sender<()> {
     permits
 }
 
-pub fn wait_at_gate(file: &Path) {
+pub(crate) fn wait_at_gate(file: &Path) {
     let gate = GATES.lock().unwrap().iter().find(|it| file.starts_with(&it.0)).cloned();
     if let Some((_, gate)) = gate
         && std::thread::current().name() == Some("sync")

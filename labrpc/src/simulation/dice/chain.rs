@@ -12,7 +12,7 @@ use crate::simulation::scope::{Deviation, Kinds};
 
 /// A fault that waits for the next point at which it can hit its node.
 #[derive(Clone, Copy)]
-pub struct Fault {
+pub(crate) struct Fault {
     node: NodeId,
     pub kind: Deviation,
     /// The window, if the kind is one of messages.
@@ -20,7 +20,7 @@ pub struct Fault {
     pub takes_over: bool,
 }
 
-pub struct Chain {
+pub(crate) struct Chain {
     /// The kinds of this run, each with the form of its windows.
     favourites: Vec<(Deviation, Option<(Side, Fate)>)>,
     /// Fewer messages than this arrive between two faults.
@@ -34,7 +34,12 @@ pub struct Chain {
 impl Chain {
     /// Draws the rules. Returns `None` if none of the kinds can be part of a chain.
     #[inline]
-    pub fn draw(kinds: Kinds, nodes: usize, rules: &mut Rng, throw: &mut Rng) -> Option<Self> {
+    pub(crate) fn draw(
+        kinds: Kinds,
+        nodes: usize,
+        rules: &mut Rng,
+        throw: &mut Rng,
+    ) -> Option<Self> {
         let mut lots = Vec::with_capacity(40);
         for kind in kinds.iter() {
             let count = match kind {
@@ -61,7 +66,7 @@ impl Chain {
 
     /// Counts a message that can arrive.
     #[inline]
-    pub fn on_message(&mut self, from: NodeId, to: NodeId, rng: &mut Rng) {
+    pub(crate) fn on_message(&mut self, from: NodeId, to: NodeId, rng: &mut Rng) {
         if self.messages_left > 0 {
             self.messages_left -= 1;
             return;
@@ -74,7 +79,7 @@ impl Chain {
 
     /// Returns the waiting fault, if it can begin at a point with these kinds.
     #[inline]
-    pub fn take(&mut self, point: Point, kinds: Kinds, rng: &mut Rng) -> Option<Fault> {
+    pub(crate) fn take(&mut self, point: Point, kinds: Kinds, rng: &mut Rng) -> Option<Fault> {
         let fault = self.next?;
         let node = match (point, fault.window) {
             (Point::Message { from, to, .. }, Some((side, _))) => side.node(from, to),

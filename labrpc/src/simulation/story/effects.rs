@@ -5,7 +5,7 @@ use crate::{Disk, Fingerprint, Instant, NodeId, Persister, Process, World};
 use std::ops::Range;
 
 #[derive(Default)]
-pub struct Effects {
+pub(crate) struct Effects {
     /// The last event of the setup, or `None` if that has panicked.
     setup_end: Option<u64>,
     /// The clocks after the setup.
@@ -14,7 +14,7 @@ pub struct Effects {
     steps: Vec<StepEffects>,
 }
 
-pub struct StepEffects {
+pub(crate) struct StepEffects {
     event: u64,
     pub writes: String,
     pub sends: Vec<(NodeId, String)>,
@@ -28,7 +28,7 @@ struct Contents {
 }
 
 impl Effects {
-    pub fn after_setup<P: Process>(world: &World<P>) -> Self {
+    pub(crate) fn after_setup<P: Process>(world: &World<P>) -> Self {
         Self {
             setup_end: Some(world.events()),
             clocks: world.ids().map(|id| world.clock(id)).collect(),
@@ -38,7 +38,7 @@ impl Effects {
     }
 
     /// Adds the step that this event has just caused.
-    pub fn add_step<P: Process>(
+    pub(crate) fn add_step<P: Process>(
         &mut self,
         world: &World<P>,
         node: NodeId,
@@ -58,22 +58,22 @@ impl Effects {
 
     /// Notes what a crash has left on a disk.
     #[inline]
-    pub fn before_restart(&mut self, node: NodeId, disk: &Disk) {
+    pub(crate) fn before_restart(&mut self, node: NodeId, disk: &Disk) {
         self.disks[node.index()] = Contents::of(disk);
     }
 
     #[inline]
-    pub fn of_step(&self, event: u64) -> Option<&StepEffects> {
+    pub(crate) fn of_step(&self, event: u64) -> Option<&StepEffects> {
         self.steps.get(self.steps.binary_search_by_key(&event, |it| it.event).ok()?)
     }
 
     #[inline]
-    pub fn is_in_setup(&self, event: u64) -> bool {
+    pub(crate) fn is_in_setup(&self, event: u64) -> bool {
         self.setup_end.is_none_or(|end| event <= end)
     }
 
     #[inline]
-    pub fn describe_clocks(&self) -> String {
+    pub(crate) fn describe_clocks(&self) -> String {
         let mut readings = Vec::new();
         for (node, clock) in self.clocks.iter().enumerate() {
             readings.push(format!("{} at n{node}", millis(clock.as_nanos())));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub(crate) enum Role {
     Deviation,
     /// The step in which a deviation takes effect: a restart, or the arrival of a late message.
     Aftermath,
@@ -19,7 +19,7 @@ pub enum Role {
     Step,
 }
 
-pub struct Line {
+pub(crate) struct Line {
     pub event: u64,
     pub at: SimTime,
     pub node: Option<NodeId>,
@@ -35,19 +35,19 @@ pub struct Line {
 impl Line {
     /// Returns whether the step has changed something that a story can see.
     #[inline]
-    pub fn is_change(&self) -> bool {
+    pub(crate) fn is_change(&self) -> bool {
         !self.notes.is_empty() || !self.writes.is_empty()
     }
 
     #[inline]
-    pub fn is_silent(&self) -> bool {
+    pub(crate) fn is_silent(&self) -> bool {
         !self.is_change() && self.sends.is_empty()
     }
 }
 
 /// Returns the lines of a run. Idle ticks get none, unless the run ends with one.
 #[inline]
-pub fn of(trace: &Trace, effects: &Effects, usual_delay: Duration) -> Vec<Line> {
+pub(crate) fn of(trace: &Trace, effects: &Effects, usual_delay: Duration) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     let mut senders = BTreeMap::new();
     let mut deviations = Vec::new();

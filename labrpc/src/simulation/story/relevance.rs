@@ -17,7 +17,7 @@ const WORTHWHILE: usize = 200;
 
 /// Returns the places of at most `count` lines, in order. `focus` is the line to explain.
 #[inline]
-pub fn choose(lines: &[Line], focus: usize, reason: &str, count: usize) -> Vec<usize> {
+pub(crate) fn choose(lines: &[Line], focus: usize, reason: &str, count: usize) -> Vec<usize> {
     let mut places: Vec<_> = (0..lines.len()).collect();
     if lines.len() <= count / 2 {
         return places;
@@ -35,7 +35,7 @@ pub fn choose(lines: &[Line], focus: usize, reason: &str, count: usize) -> Vec<u
 
 /// Returns the last line with a kind of change that its node doesn't repeat from line `late` on.
 #[inline]
-pub fn last_progress(lines: &[Line], late: usize) -> Option<usize> {
+pub(crate) fn last_progress(lines: &[Line], late: usize) -> Option<usize> {
     let change = |line: &Line| (line.node, shape(&[&line.notes, &line.writes]));
     let endless: BTreeSet<_> = lines[late..].iter().map(change).collect();
     lines.iter().rposition(|it| it.is_change() && !endless.contains(&change(it)))

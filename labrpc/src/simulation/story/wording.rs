@@ -4,10 +4,10 @@ use crate::simulation::case::{Action, Choice, Direction, Point, Window};
 use crate::{Event, NodeId, Record};
 
 /// What the note of a deviation says in a trace.
-pub const DEVIATION: &str = "simulated fault";
+pub(crate) const DEVIATION: &str = "simulated fault";
 
 /// How the note of a crash within a step refers to the line before it.
-pub const THIS_STEP: &str = "this step";
+pub(crate) const THIS_STEP: &str = "this step";
 
 /// Says what a deviation does. `object` is its message, its other nodes, or the moment of a crash.
 #[inline]
@@ -63,7 +63,7 @@ pub(in crate::simulation) fn describe(choice: Choice, object: &str) -> String {
 }
 
 #[inline]
-pub fn message(text: &str, from: NodeId, to: NodeId) -> String {
+pub(crate) fn message(text: &str, from: NodeId, to: NodeId) -> String {
     format!("{text} from {from} to {to}")
 }
 
@@ -79,7 +79,7 @@ pub(in crate::simulation) fn moment(torn_write: Choice, writes: u32) -> String {
 
 /// Describes an event of the setup, if it is a fault.
 #[inline]
-pub fn setting(record: &Record) -> Option<String> {
+pub(crate) fn setting(record: &Record) -> Option<String> {
     let node = record.node.map(|it| format!("at {it}, ")).unwrap_or_default();
     Some(match &record.event {
         Event::Tune { now } => format!("{node}{now}"),
@@ -95,18 +95,18 @@ pub fn setting(record: &Record) -> Option<String> {
 }
 
 #[inline]
-pub fn millis(nanos: u64) -> String {
+pub(crate) fn millis(nanos: u64) -> String {
     format!("{:.1}ms", nanos as f64 / 1e6)
 }
 
 #[inline]
-pub fn list(nodes: &[NodeId]) -> String {
+pub(crate) fn list(nodes: &[NodeId]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// Lists messages with their receivers. A broadcast is named once.
 #[inline]
-pub fn list_sends(sends: &[(NodeId, String)]) -> String {
+pub(crate) fn list_sends(sends: &[(NodeId, String)]) -> String {
     let mut parts = Vec::new();
     for same in sends.chunk_by(|a, b| a.1 == b.1) {
         let receivers: Vec<_> = same.iter().map(|it| it.0).collect();

@@ -12,12 +12,17 @@ pub(super) struct Leaders<Q, A> {
 }
 
 impl<Q: Clone + 'static, A: 'static> Leaders<Q, A> {
-    pub fn new(rpc: Rpc<Q, Submitted<A>>) -> Self {
+    pub(crate) fn new(rpc: Rpc<Q, Submitted<A>>) -> Self {
         Self { rpc, known: BTreeMap::new() }
     }
 
     /// Asks each server once, until one answers. Sets `is_repeated` if a request has no known outcome.
-    pub async fn ask(&mut self, servers: &[NodeId], op: &Q, is_repeated: &mut bool) -> Option<A> {
+    pub(crate) async fn ask(
+        &mut self,
+        servers: &[NodeId],
+        op: &Q,
+        is_repeated: &mut bool,
+    ) -> Option<A> {
         let leader = self.known.entry(servers[0]).or_default();
         for _ in servers {
             match self.rpc.call(servers[*leader], op.clone(), TIMEOUT).await {

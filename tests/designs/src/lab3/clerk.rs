@@ -26,7 +26,7 @@ pub(super) struct Clerk {
 }
 
 impl Clerk {
-    pub fn new(cx: &mut Cx<'_>, servers: &[NodeId]) -> Self {
+    pub(crate) fn new(cx: &mut Cx<'_>, servers: &[NodeId]) -> Self {
         Self {
             servers: servers.to_vec(),
             client: if ID_FROM_CLOCK.is_active() { cx.now.as_nanos() } else { cx.rng.next_u64() },

@@ -67,7 +67,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub fn boot(cx: &mut Cx<'_>, servers: &[NodeId], config: &Config) -> Self {
+    pub(crate) fn boot(cx: &mut Cx<'_>, servers: &[NodeId], config: &Config) -> Self {
         let raft =
             cx.within(Message::Raft, |cx| RecordingRaft::boot(cx, servers, config.raft.clone()));
         let mut server = Self {

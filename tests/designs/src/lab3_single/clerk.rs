@@ -37,7 +37,7 @@ pub(super) struct Clerk {
 }
 
 impl Clerk {
-    pub fn new<V: Variant>(cx: &mut Cx<'_>, servers: &[NodeId]) -> Self {
+    pub(crate) fn new<V: Variant>(cx: &mut Cx<'_>, servers: &[NodeId]) -> Self {
         Self {
             servers: servers.to_vec(),
             retries_at_random: V::RETRIES_AT_RANDOM,

@@ -90,7 +90,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub fn boot<V: Variant>(cx: &mut Cx<'_>, servers: &[NodeId], config: &Config) -> Self {
+    pub(crate) fn boot<V: Variant>(cx: &mut Cx<'_>, servers: &[NodeId], config: &Config) -> Self {
         let raft =
             cx.within(Message::Raft, |cx| RecordingRaft::boot(cx, servers, config.raft.clone()));
         let mut server = Self {

@@ -31,15 +31,15 @@ pub(super) struct Store {
 }
 
 impl Store {
-    pub fn get(&self, key: &str) -> String {
+    pub(crate) fn get(&self, key: &str) -> String {
         self.values.get(key).cloned().unwrap_or_default()
     }
 
-    pub fn last_write(&self, client: u64) -> u64 {
+    pub(crate) fn last_write(&self, client: u64) -> u64 {
         self.sessions.get(&client).map_or(0, |session| session.seq)
     }
 
-    pub fn apply(&mut self, id: RequestId, op: Op, is_leader: bool) {
+    pub(crate) fn apply(&mut self, id: RequestId, op: Op, is_leader: bool) {
         let RequestId { client, seq } = id;
         let last = self.last_write(client);
         match op {
@@ -72,13 +72,13 @@ impl Store {
 
     /// Returns the clerk's last reply if this request has been executed. A clerk ignores the
     /// replies to its earlier requests.
-    pub fn cached_reply(&self, id: RequestId) -> Option<String> {
+    pub(crate) fn cached_reply(&self, id: RequestId) -> Option<String> {
         let session = self.sessions.get(&id.client).filter(|session| id.seq <= session.seq)?;
         Some(if REPEAT_GETS_NOTHING.is_active() { String::new() } else { session.reply.clone() })
     }
 
     /// Applies an operation at a server that caches replies, and returns the reply.
-    pub fn apply_and_cache(&mut self, id: RequestId, op: Op) -> String {
+    pub(crate) fn apply_and_cache(&mut self, id: RequestId, op: Op) -> String {
         if !REPEATS.is_active()
             && let Some(reply) = self.cached_reply(id)
         {
@@ -100,7 +100,7 @@ impl Store {
     }
 
     /// Encodes a snapshot. Only mistakes use `before`, the store before the last entry.
-    pub fn save(&self, before: &Self) -> Vec<u8> {
+    pub(crate) fn save(&self, before: &Self) -> Vec<u8> {
         let Self { values, sessions, writers } =
             if SAVES_BEFORE_ENTRY.is_active() { before } else { self };
         let lacks_session = SAVES_BEFORE_SESSION.is_active() || SAVES_NEXT_VALUE.is_active();
@@ -114,7 +114,7 @@ impl Store {
     }
 
     /// Loads a snapshot: the server's own at boot, or else the leader's.
-    pub fn load(&mut self, state: &[u8], is_boot: bool) {
+    pub(crate) fn load(&mut self, state: &[u8], is_boot: bool) {
         let is_ignored =
             if is_boot { BOOTS_EMPTY.is_active() } else { IGNORES_INSTALL.is_active() };
         if is_ignored {

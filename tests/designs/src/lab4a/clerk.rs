@@ -14,15 +14,15 @@ pub(crate) struct Clerk {
 }
 
 impl Clerk {
-    pub fn new(rng: &mut Rng, servers: &[NodeId]) -> Self {
+    pub(crate) fn new(rng: &mut Rng, servers: &[NodeId]) -> Self {
         Self { id: RequestId::of_new_clerk(rng), retry: Retry::new(servers), op: None, reply: None }
     }
 
-    pub fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.op.is_some()
     }
 
-    pub fn take_reply(&mut self) -> Option<Reply> {
+    pub(crate) fn take_reply(&mut self) -> Option<Reply> {
         self.reply.take()
     }
 

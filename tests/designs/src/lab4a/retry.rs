@@ -13,7 +13,7 @@ fn pause() -> Duration {
 }
 
 /// Tries the servers of a cluster in turn.
-pub struct Retry {
+pub(crate) struct Retry {
     servers: Vec<NodeId>,
     current: usize,
     /// How often the request has been sent.
@@ -24,19 +24,19 @@ pub struct Retry {
 }
 
 impl Retry {
-    pub fn new(servers: &[NodeId]) -> Self {
+    pub(crate) fn new(servers: &[NodeId]) -> Self {
         Self { servers: servers.to_vec(), current: 0, attempts: 0, awaits_reply: false, due: None }
     }
 
     /// Starts a request, at the server that answered the previous one.
-    pub fn start(&mut self, now: Instant) {
+    pub(crate) fn start(&mut self, now: Instant) {
         self.attempts = 0;
         self.awaits_reply = false;
         self.due = Some(now);
     }
 
     /// Returns the server to send the request to, if an attempt is due.
-    pub fn poll(&mut self, now: Instant) -> Option<NodeId> {
+    pub(crate) fn poll(&mut self, now: Instant) -> Option<NodeId> {
         if self.due? > now {
             return None;
         }
@@ -50,12 +50,12 @@ impl Retry {
     }
 
     /// Returns whether the latest attempt completes a round of all servers.
-    pub fn ends_round(&self) -> bool {
+    pub(crate) fn ends_round(&self) -> bool {
         self.attempts.is_multiple_of(self.servers.len())
     }
 
     /// Goes on to the next server, after a pause if all have been tried.
-    pub fn on_refusal(&mut self, now: Instant, from: NodeId) {
+    pub(crate) fn on_refusal(&mut self, now: Instant, from: NodeId) {
         if self.awaits_reply && from == self.servers[self.current] {
             self.awaits_reply = false;
             self.current = (self.current + 1) % self.servers.len();
@@ -64,7 +64,7 @@ impl Retry {
     }
 
     /// Ends the request.
-    pub fn on_answer(&mut self, from: NodeId) {
+    pub(crate) fn on_answer(&mut self, from: NodeId) {
         if let Some(position) = self.servers.iter().position(|server| *server == from) {
             self.current = position;
         }

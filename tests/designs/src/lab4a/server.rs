@@ -31,7 +31,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub fn boot(cx: &mut Cx<'_>, servers: &[NodeId], shards: u16, config: &Config) -> Self {
+    pub(crate) fn boot(cx: &mut Cx<'_>, servers: &[NodeId], shards: u16, config: &Config) -> Self {
         let raft =
             cx.within(Message::Raft, |cx| RecordingRaft::boot(cx, servers, config.raft.clone()));
         let position = servers.iter().position(|server| *server == cx.me).unwrap_or_default();

@@ -19,7 +19,7 @@ pub(super) struct State {
 }
 
 impl State {
-    pub fn new(shards: u16, map_order: usize) -> Self {
+    pub(crate) fn new(shards: u16, map_order: usize) -> Self {
         Self { configs: vec![Config::first(shards)], sessions: BTreeMap::new(), map_order }
     }
 
@@ -29,7 +29,7 @@ impl State {
 
     /// Returns the clerk's last reply if this request has been executed. A clerk ignores the
     /// replies to its earlier requests.
-    pub fn reply_to_repeat(&self, id: RequestId) -> Option<Reply> {
+    pub(crate) fn reply_to_repeat(&self, id: RequestId) -> Option<Reply> {
         let (last, reply) = self.sessions.get(&id.client)?;
         let is_repeat =
             if MASTER_SKIPS_ONLY_LAST.is_active() { id.seq == *last } else { id.seq <= *last };
@@ -42,7 +42,7 @@ impl State {
         Some(reply.clone())
     }
 
-    pub fn apply(&mut self, id: RequestId, op: &Op) -> Reply {
+    pub(crate) fn apply(&mut self, id: RequestId, op: &Op) -> Reply {
         if !MASTER_REPEATS.is_active()
             && let Some(reply) = self.reply_to_repeat(id)
         {
@@ -55,7 +55,7 @@ impl State {
         reply
     }
 
-    pub fn query(&self, num: Option<ConfigNum>) -> Reply {
+    pub(crate) fn query(&self, num: Option<ConfigNum>) -> Reply {
         let latest = self.latest().num;
         let num = match num {
             Some(num) if num <= latest => num,

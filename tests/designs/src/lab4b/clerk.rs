@@ -28,7 +28,7 @@ pub(super) struct Clerk {
 }
 
 impl Clerk {
-    pub fn new(cx: &mut Cx<'_>, masters: &[NodeId]) -> Self {
+    pub(crate) fn new(cx: &mut Cx<'_>, masters: &[NodeId]) -> Self {
         Self {
             id: RequestId::of_new_clerk(cx.rng),
             master: MasterClerk::new(cx, masters),

@@ -74,7 +74,12 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub fn boot(cx: &mut Cx<'_>, info: &GroupInfo<'_>, config: &Config, pushes: bool) -> Self {
+    pub(crate) fn boot(
+        cx: &mut Cx<'_>,
+        info: &GroupInfo<'_>,
+        config: &Config,
+        pushes: bool,
+    ) -> Self {
         let raft = cx
             .within(Message::Raft, |cx| RecordingRaft::boot(cx, info.servers, config.raft.clone()));
         let mut server = Self {

@@ -31,7 +31,12 @@ impl<P: Process<Message = lab4a::Message>> Process for Adapter<P> {
 }
 
 impl Master {
-    pub fn boot(cx: &mut Cx<'_>, servers: &[NodeId], shards: u16, config: &rsm::Config) -> Self {
+    pub(crate) fn boot(
+        cx: &mut Cx<'_>,
+        servers: &[NodeId],
+        shards: u16,
+        config: &rsm::Config,
+    ) -> Self {
         Self(cx.within(Message::Master, |cx| Server::boot(cx, servers, shards, config)))
     }
 }
@@ -51,19 +56,19 @@ impl LabServer for Master {
 }
 
 impl MasterClerk {
-    pub fn new(cx: &mut Cx<'_>, servers: &[NodeId]) -> Self {
+    pub(crate) fn new(cx: &mut Cx<'_>, servers: &[NodeId]) -> Self {
         Self(Clerk::new(cx.rng, servers))
     }
 
     /// Starts a query, unless one is running.
-    pub fn maybe_query(&mut self, cx: &mut Cx<'_>, num: Option<ConfigNum>) {
+    pub(crate) fn maybe_query(&mut self, cx: &mut Cx<'_>, num: Option<ConfigNum>) {
         if !self.0.is_busy() {
             lab::MasterClerk::start(self, cx, Op::Query { num });
         }
     }
 
     /// Returns the result of a query, once.
-    pub fn take_config(&mut self) -> Option<Config> {
+    pub(crate) fn take_config(&mut self) -> Option<Config> {
         match self.0.take_reply()? {
             Reply::Config(config) => Some(config),
             _ => None,

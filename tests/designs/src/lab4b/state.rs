@@ -93,14 +93,14 @@ pub(super) struct State {
 }
 
 impl State {
-    pub fn new(gid: Gid, shards: u16, has_table: bool) -> Self {
+    pub(crate) fn new(gid: Gid, shards: u16, has_table: bool) -> Self {
         let slots = vec![Slot::default(); usize::from(shards)];
         let table = has_table.then(Sessions::new);
         Self { gid, config: Config::first(shards), slots, servers: BTreeMap::new(), table }
     }
 
     /// Loads a snapshot: the server's own at boot, or else the leader's.
-    pub fn load(&mut self, snapshot: Self, is_boot: bool) {
+    pub(crate) fn load(&mut self, snapshot: Self, is_boot: bool) {
         let old = mem::replace(self, snapshot);
         self.forget_unsaved();
         if !is_boot {
@@ -148,34 +148,34 @@ impl State {
         }
     }
 
-    pub fn status(&self, shard: Shard) -> Status {
+    pub(crate) fn status(&self, shard: Shard) -> Status {
         self.slots[shard.index()].status
     }
 
-    pub fn current_move(&self, shard: Shard) -> Move {
+    pub(crate) fn current_move(&self, shard: Shard) -> Move {
         Move { shard, num: self.config.num }
     }
 
     /// Returns whether the move belongs to the current configuration, and has this status.
-    pub fn is_at(&self, transfer: Move, status: Status) -> bool {
+    pub(crate) fn is_at(&self, transfer: Move, status: Status) -> bool {
         transfer.num == self.config.num && self.status(transfer.shard) == status
     }
 
-    pub fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         let settled = [Status::Absent, Status::Serving, Status::Parked];
         self.slots.iter().all(|slot| settled.contains(&slot.status))
     }
 
-    pub fn has_deleted(&self, transfer: Move) -> bool {
+    pub(crate) fn has_deleted(&self, transfer: Move) -> bool {
         transfer.num < self.config.num || self.is_at(transfer, Status::Absent)
     }
 
     /// Returns the servers from which the group gets a shard.
-    pub fn source(&self, shard: Shard) -> &[NodeId] {
+    pub(crate) fn source(&self, shard: Shard) -> &[NodeId] {
         &self.servers[&self.slots[shard.index()].source.expect("the shard had a holder")]
     }
 
-    pub fn export(&self, shard: Shard) -> Data {
+    pub(crate) fn export(&self, shard: Shard) -> Data {
         let mut data = self.slots[shard.index()].data.clone();
         if let Some(table) = &self.table {
             data.sessions.clone_from(table);
@@ -190,17 +190,17 @@ impl State {
         shard_of(key, self.slots.len()).index()
     }
 
-    pub fn serves(&self, key: &str) -> bool {
+    pub(crate) fn serves(&self, key: &str) -> bool {
         self.slots[self.index_of(key)].is_served()
     }
 
-    pub fn get(&self, key: &str) -> String {
+    pub(crate) fn get(&self, key: &str) -> String {
         self.slots[self.index_of(key)].data.values.get(key).cloned().unwrap_or_default()
     }
 
     /// Returns whether a command can take effect now. A server asks this before it proposes the
     /// command, and again when it applies it.
-    pub fn accepts(&self, command: &Command) -> bool {
+    pub(crate) fn accepts(&self, command: &Command) -> bool {
         match command {
             Command::Noop => true,
             Command::Client(_, op) => self.serves(op.key()) || OWNER_CHECKED_ON_ARRIVAL.is_active(),
@@ -220,7 +220,7 @@ impl State {
         }
     }
 
-    pub fn apply(&mut self, command: Command) -> Reply {
+    pub(crate) fn apply(&mut self, command: Command) -> Reply {
         if !self.accepts(&command) {
             if REMEMBERS_REFUSALS.is_active()
                 && let Command::Client(id, _) = command
@@ -312,7 +312,7 @@ impl State {
         self.config = next;
     }
 
-    pub fn group_status(&self, applied: u64) -> GroupStatus<'_> {
+    pub(crate) fn group_status(&self, applied: u64) -> GroupStatus<'_> {
         let mut phases = Vec::new();
         let mut keys = Vec::new();
         for (shard, slot) in self.config.all_shards().zip(&self.slots) {

@@ -43,7 +43,7 @@ fn serialize_store<S: Serializer>(store: &Store, serializer: S) -> Result<S::Ok,
 }
 
 impl Group {
-    pub fn new(gid: Gid) -> Self {
+    pub(crate) fn new(gid: Gid) -> Self {
         Self {
             store: Store::default(),
             held: if gid == FIRST_GROUP { all_shards().collect() } else { BTreeSet::new() },

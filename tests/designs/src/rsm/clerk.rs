@@ -19,7 +19,7 @@ pub(crate) struct Doubts {
 
 impl Doubts {
     /// Returns what a clerk reports for the store's reply.
-    pub fn report(&self, reply: Reply) -> Reply {
+    pub(crate) fn report(&self, reply: Reply) -> Reply {
         let may_be_done = self.refusals > 0 || self.timeouts > 0;
         if may_be_done && reply == Reply::WrongVersion { Reply::Maybe } else { reply }
     }
@@ -33,13 +33,18 @@ pub(crate) struct Caller<Q, A> {
 }
 
 impl<Q: Clone + 'static, A: 'static> Caller<Q, A> {
-    pub fn new(rpc: Rpc<Q, Submitted<A>>) -> Self {
+    pub(crate) fn new(rpc: Rpc<Q, Submitted<A>>) -> Self {
         Self { rpc, leaders: BTreeSet::new() }
     }
 
     /// Asks each server once, until one has done the request. Begins with the known leader, or
     /// else with a random server.
-    pub async fn round(&mut self, servers: &[NodeId], op: &Q, doubts: &mut Doubts) -> Option<A> {
+    pub(crate) async fn round(
+        &mut self,
+        servers: &[NodeId],
+        op: &Q,
+        doubts: &mut Doubts,
+    ) -> Option<A> {
         let leader = servers.iter().position(|server| self.leaders.contains(server));
         let first = leader.unwrap_or_else(|| (self.rpc.random() % servers.len() as u64) as usize);
         for &server in servers[first..].iter().chain(&servers[..first]) {
@@ -67,7 +72,7 @@ pub(super) struct Clerk {
 }
 
 impl Clerk {
-    pub fn new(rpc: Rpc<Op, Submitted<Reply>>, servers: &[NodeId]) -> Self {
+    pub(crate) fn new(rpc: Rpc<Op, Submitted<Reply>>, servers: &[NodeId]) -> Self {
         Self { caller: Caller::new(rpc), servers: servers.to_vec() }
     }
 }

@@ -2,11 +2,11 @@
 
 use clap::{Args, ValueEnum, value_parser};
 
-pub const MOST_GROUPS: usize = 3;
-pub const MOST_SLOTS: usize = 2;
+pub(crate) const MOST_GROUPS: usize = 3;
+pub(crate) const MOST_SLOTS: usize = 2;
 
 /// The limit of the other bounds. A slot has a bit for each write.
-pub const MOST_EVENTS: u8 = 7;
+pub(crate) const MOST_EVENTS: u8 = 7;
 
 const DEFAULT: Bounds = Bounds {
     groups: 2,

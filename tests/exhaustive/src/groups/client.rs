@@ -5,7 +5,7 @@ use super::group::{Answer, Group, Request};
 use std::array;
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Client {
+pub(crate) struct Client {
     /// The number and the owner of each slot, as far as the gateway knows.
     routes: [(u8, u8); MOST_SLOTS],
     /// The count for the next request.
@@ -23,7 +23,7 @@ pub struct Client {
 
 impl Client {
     /// Learns the count of a group, for example from an answer to another client.
-    pub fn hear_count(&mut self, bounds: Bounds, count: u8) {
+    pub(crate) fn hear_count(&mut self, bounds: Bounds, count: u8) {
         // A client's own session keeps the count with which it has begun.
         let is_fixed = bounds.once && self.writes > 0;
         if !is_fixed && (count > self.count || !bounds.has(Rule::HighestCount)) {
@@ -32,19 +32,19 @@ impl Client {
     }
 
     /// Learns where a group knows a slot to be.
-    pub fn hear_route(&mut self, group: &Group, slot: usize) {
+    pub(crate) fn hear_route(&mut self, group: &Group, slot: usize) {
         let known = group.slots[slot];
         self.routes[slot] = self.routes[slot].max((known.place.number, known.owner));
     }
 
     /// Begins a write to these slots. If the last one isn't finished, the gateway has given up.
-    pub fn begin(&mut self, slots: u8) {
+    pub(crate) fn begin(&mut self, slots: u8) {
         self.writes += 1;
         (self.missing, self.waits_for, self.refused) = (slots, None, None);
     }
 
     /// Returns the request for the missing slots of one group, unless the gateway has to wait.
-    pub fn next_request(&self) -> Option<Request> {
+    pub(crate) fn next_request(&self) -> Option<Request> {
         let is_missing = |slot: usize| self.missing >> slot & 1 == 1;
         let (_, to) = self.routes[(0..MOST_SLOTS).find(|slot| is_missing(*slot))?];
         let numbers = array::from_fn(|slot| {
@@ -56,12 +56,12 @@ impl Client {
         (self.waits_for.is_none() && self.refused != Some(numbers)).then_some(request)
     }
 
-    pub fn on_sent(&mut self, request: Request) {
+    pub(crate) fn on_sent(&mut self, request: Request) {
         (self.seq, self.waits_for, self.refused) = (request.seq, Some(request), None);
     }
 
     /// Takes the answer to the request for which it waits.
-    pub fn on_answer(&mut self, answer: Answer) {
+    pub(crate) fn on_answer(&mut self, answer: Answer) {
         let Some(request) = self.waits_for.take_if(|_| answer != Answer::NotYet) else { return };
         if answer == Answer::Moved {
             self.refused = Some(request.numbers);

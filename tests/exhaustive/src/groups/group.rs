@@ -4,7 +4,7 @@ use super::bounds::{Bounds, MOST_SLOTS, Rule};
 use kvraft_store::handover::{Install, Phase, Place};
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub struct Group {
+pub(crate) struct Group {
     pub slots: [Slot; MOST_SLOTS],
     /// Grows with each write.
     pub count: u8,
@@ -15,7 +15,7 @@ pub struct Group {
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub struct Slot {
+pub(crate) struct Slot {
     pub place: Place<u8>,
     /// The group that has got the slot with this number.
     pub owner: u8,
@@ -27,7 +27,7 @@ pub struct Slot {
 
 /// Asks a group to install a slot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Transfer {
+pub(crate) struct Transfer {
     pub slot: u8,
     pub number: u8,
     pub from: u8,
@@ -38,7 +38,7 @@ pub struct Transfer {
 
 /// Asks a group to do a write.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Request {
+pub(crate) struct Request {
     pub to: u8,
     pub seq: u8,
     /// A count that a group had before the request was first sent.
@@ -50,13 +50,13 @@ pub struct Request {
 
 impl Request {
     /// Iterates over the slots and their numbers.
-    pub fn slots(self) -> impl Iterator<Item = (usize, u8)> {
+    pub(crate) fn slots(self) -> impl Iterator<Item = (usize, u8)> {
         (0..).zip(self.numbers).filter_map(|(slot, number)| Some((slot, number?)))
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub(crate) enum Answer {
     Done,
     /// The slot isn't here. In a gateway's session, the request isn't done, and never will be.
     Moved,
@@ -67,20 +67,20 @@ pub enum Answer {
 }
 
 impl Slot {
-    pub fn is_served(self) -> bool {
+    pub(crate) fn is_served(self) -> bool {
         self.place.phase == Some(Phase::Serving)
     }
 }
 
 impl Group {
-    pub fn give(&mut self, slot: u8, from: u8, to: u8) -> Transfer {
+    pub(crate) fn give(&mut self, slot: u8, from: u8, to: u8) -> Transfer {
         let it = &mut self.slots[usize::from(slot)];
         let number = it.place.number + 1;
         (it.place, it.owner) = (Place { number, phase: Some(Phase::Leaving) }, to);
         Transfer { slot, number, from, to, count: self.count, contents: it.contents }
     }
 
-    pub fn install(&mut self, bounds: Bounds, transfer: Transfer) -> Install {
+    pub(crate) fn install(&mut self, bounds: Bounds, transfer: Transfer) -> Install {
         let Transfer { slot, number, to, count, contents, .. } = transfer;
         let it = &mut self.slots[usize::from(slot)];
         let install =
@@ -96,7 +96,7 @@ impl Group {
         install
     }
 
-    pub fn drop_slot(&mut self, confirmed: Transfer) {
+    pub(crate) fn drop_slot(&mut self, confirmed: Transfer) {
         let it = &mut self.slots[usize::from(confirmed.slot)];
         if it.place.may_drop(confirmed.number) {
             (it.place.phase, it.moved_at, it.contents) = (None, 0, 0);
@@ -104,13 +104,13 @@ impl Group {
     }
 
     /// Does writes of other clients, whose sessions displace that of the client.
-    pub fn serve_others(&mut self) {
+    pub(crate) fn serve_others(&mut self) {
         self.dropped = self.session.take().map_or(self.dropped, |(_, count)| count);
         self.count += 1;
     }
 
     /// Returns the answer to a request that must not be done. A leader needs no log entry for it.
-    pub fn known_answer(&self, bounds: Bounds, request: Request) -> Option<Answer> {
+    pub(crate) fn known_answer(&self, bounds: Bounds, request: Request) -> Option<Answer> {
         let by_session = match self.session {
             Some((latest, _)) if latest == request.seq => Some(Answer::Done),
             Some((latest, _)) if latest > request.seq => Some(Answer::Superseded),
@@ -143,7 +143,7 @@ impl Group {
         }
     }
 
-    pub fn write(&mut self, request: Request) {
+    pub(crate) fn write(&mut self, request: Request) {
         for (slot, _) in request.slots() {
             self.slots[slot].contents |= 1 << request.write;
         }

@@ -6,19 +6,19 @@ use harness::Outcome;
 use std::hash::Hash;
 
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct State<G, N, C> {
+pub(crate) struct State<G, N, C> {
     pub groups: G,
     pub network: N,
     pub client: C,
 }
 
 /// A field of a [`State`].
-pub trait Part: Clone + Default + Eq + Hash {}
+pub(crate) trait Part: Clone + Default + Eq + Hash {}
 
 impl<T: Clone + Default + Eq + Hash> Part for T {}
 
 /// The steps from a state, within bounds of type `B`.
-pub trait Model<B>: Sized {
+pub(crate) trait Model<B>: Sized {
     type Event: Copy;
 
     /// Returns all that can happen next.
@@ -77,7 +77,7 @@ impl<G: Part, N: Part, C: Part> Found<G, N, C> {
 }
 
 /// Explores the states that follow `first`, unless there are more than `max_states`.
-pub fn search<G: Part, N: Part, C: Part, B: Copy>(
+pub(crate) fn search<G: Part, N: Part, C: Part, B: Copy>(
     first: State<G, N, C>,
     bounds: B,
     max_states: usize,

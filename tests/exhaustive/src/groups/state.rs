@@ -8,10 +8,10 @@ use harness::{Outcome, ensure};
 use kvraft_store::handover::{Install, Phase};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub type State = search::State<Groups, Network, Client>;
+pub(crate) type State = search::State<Groups, Network, Client>;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub struct Groups {
+pub(crate) struct Groups {
     all: [Group; MOST_GROUPS],
     /// A group, and the state of a server that still believes that it leads this group.
     old_leader: Option<(u8, Group)>,
@@ -26,14 +26,14 @@ pub struct Groups {
 /// An answer to the gateway arrives at once or never. A late one would make no difference, because the gateway can wait for
 /// any time before it sends its next request.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Network {
+pub(crate) struct Network {
     requests: BTreeSet<Request>,
     /// Each transfer, and whether its receiver has confirmed it.
     transfers: BTreeMap<Transfer, bool>,
 }
 
 #[derive(Clone, Copy)]
-pub enum Event {
+pub(crate) enum Event {
     Give { slot: u8, from: u8, to: u8 },
     Install(Transfer),
     Drop(Transfer),
@@ -50,7 +50,7 @@ pub enum Event {
 
 impl State {
     /// Returns the state in which the first group has all slots.
-    pub fn first() -> Self {
+    pub(crate) fn first() -> Self {
         let mut state = Self::default();
         for slot in &mut state.groups.all[0].slots {
             slot.place.phase = Some(Phase::Serving);
@@ -264,6 +264,6 @@ impl Groups {
     }
 }
 
-pub fn name(group: u8) -> char {
+pub(crate) fn name(group: u8) -> char {
     (b'A' + group).into()
 }

@@ -24,7 +24,7 @@ const TICK: Duration = Duration::from_secs(60);
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(100_000);
 
 #[derive(Clone, Debug)]
-pub struct Clockless {
+pub(crate) struct Clockless {
     raft: Raft,
     /// Only timeouts advance it. Comparisons ignore it.
     now: Instant,

@@ -40,7 +40,7 @@ mod system {
     /// The versions of Landlock that add something for a sandbox. Each of them hides files.
     const VERSIONS: [ABI; 5] = [ABI::V1, ABI::V2, ABI::V3, ABI::V4, ABI::V5];
 
-    pub fn landlock_version() -> u8 {
+    pub(crate) fn landlock_version() -> u8 {
         let is_known = |version: &&ABI| {
             let rules = Ruleset::default().set_compatibility(CompatLevel::HardRequirement);
             let rules = rules.handle_access(AccessFs::from_all(**version));
@@ -52,13 +52,13 @@ mod system {
         VERSIONS.iter().take(most.unwrap_or(usize::MAX)).take_while(is_known).count() as u8
     }
 
-    pub fn for_run(threads: bool) -> Vec<String> {
+    pub(crate) fn for_run(threads: bool) -> Vec<String> {
         let files = landlock(&[], &[]);
         let calls = seccomp(threads).map_err(|why| format!("seccomp: {why}"));
         [files, calls].into_iter().filter_map(Result::err).collect()
     }
 
-    pub fn for_build(read: &[&Path], write: &[&Path]) -> Vec<String> {
+    pub(crate) fn for_build(read: &[&Path], write: &[&Path]) -> Vec<String> {
         landlock(read, write).err().into_iter().collect()
     }
 

@@ -14,8 +14,8 @@ const PLATFORMS: &str = "Platforms and other tools";
 
 /// Grade submissions: run students' labs in a sandbox, on public and hidden seeds
 #[derive(Debug, Parser)]
-#[command(name = "grader", version = labgob::internal::RELEASE, max_term_width = 100)]
-pub struct Arguments {
+#[command(name = "grader", version, max_term_width = 100)]
+pub(crate) struct Arguments {
     /// Submissions: folders or archives (.zip, .tar, .tar.gz, .tgz) with a repository, a lab's
     /// folder or its `src`. Or one folder or zip with the submissions of all students
     #[arg(value_name = "PATH", required = true)]
@@ -110,7 +110,7 @@ pub struct Arguments {
 
 /// The points that a teacher gives a part.
 #[derive(Clone, Debug)]
-pub struct Weight {
+pub(crate) struct Weight {
     /// The part's name in lower case.
     pub part: String,
     pub hundredths: u64,
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn version_names_the_release() {
         let output = Arguments::try_parse_from(["grader", "--version"]).map(drop).unwrap_err();
-        assert_eq!(output.to_string(), format!("grader {}\n", labgob::internal::RELEASE));
+        assert_eq!(output.to_string(), format!("grader {}\n", env!("CARGO_PKG_VERSION")));
     }
 
     #[test]

@@ -16,7 +16,7 @@ use handout::Record;
 use std::collections::BTreeMap;
 
 /// What the teacher has said about the assignment.
-pub struct Assignment {
+pub(crate) struct Assignment {
     pub scoring: Scoring,
     /// When each submission was handed in.
     pub hand_ins: Vec<HandIn>,
@@ -27,7 +27,7 @@ pub struct Assignment {
 
 impl Assignment {
     /// `folders` are the names of the submissions' folders.
-    pub fn new(
+    pub(crate) fn new(
         arguments: &Arguments,
         sources: &[Source],
         folders: &[String],

@@ -21,7 +21,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
-pub struct Batch<'a> {
+pub(crate) struct Batch<'a> {
     pub arguments: &'a Arguments,
     pub sources: &'a [Source],
     pub selection: &'a Selection,
@@ -64,7 +64,7 @@ impl Graded {
 impl Batch<'_> {
     /// Grades submissions in parallel and prints them in order. Returns whether each submission has
     /// a grade.
-    pub fn run(&self) -> io::Result<bool> {
+    pub(crate) fn run(&self) -> io::Result<bool> {
         let workers = self.jobs.min(self.names.len());
         let progress = progress_bar();
         let width = self.names.iter().map(|it| it.chars().count()).max().unwrap_or(0).max(10);

@@ -16,7 +16,7 @@ const LATER_LANDLOCK: [(&str, &str); 3] =
 ///
 /// # Errors
 /// If there is none, and the teacher has given hidden seeds.
-pub fn check_kernel(arguments: &Arguments) -> Result<(), String> {
+pub(crate) fn check_kernel(arguments: &Arguments) -> Result<(), String> {
     let version = landlock_version();
     let lacks = LATER_LANDLOCK.iter().skip(usize::from(version).saturating_sub(2));
     let lacks: Vec<_> =
@@ -34,7 +34,7 @@ pub fn check_kernel(arguments: &Arguments) -> Result<(), String> {
 }
 
 /// Checks that no build can read the seeds, the grades or other submissions.
-pub fn check_secrecy(arguments: &Arguments, build: &SandboxedBuild) -> Result<(), String> {
+pub(crate) fn check_secrecy(arguments: &Arguments, build: &SandboxedBuild) -> Result<(), String> {
     let Arguments { submissions, seeds_file, out, sheet, late_days, sources, .. } = arguments;
     let mut readable: Vec<PathBuf> = build.readable().iter().map(|it| real_path(it)).collect();
     let check = |path: &Path, readable: &[PathBuf]| {
@@ -61,7 +61,7 @@ pub fn check_secrecy(arguments: &Arguments, build: &SandboxedBuild) -> Result<()
 }
 
 /// Checks that the result files won't replace a submission.
-pub fn check_overwriting(arguments: &Arguments, names: &[String]) -> Result<(), String> {
+pub(crate) fn check_overwriting(arguments: &Arguments, names: &[String]) -> Result<(), String> {
     let out = &arguments.out;
     let results: Vec<PathBuf> = names.iter().map(|it| real_path(&out.join(it))).collect();
     for path in &arguments.submissions {
@@ -104,7 +104,7 @@ fn real_path(path: &Path) -> PathBuf {
 /// # Errors
 /// If the sandbox is incomplete and the teacher has given hidden seeds, which submissions could
 /// then read.
-pub fn check_sandbox(
+pub(crate) fn check_sandbox(
     arguments: &Arguments,
     build: &SandboxedBuild,
     rules: &Rules,

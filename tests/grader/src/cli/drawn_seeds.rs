@@ -27,7 +27,7 @@ fn load(out: &Path) -> Result<Vec<u64>, String> {
 
 /// Returns the seeds of earlier runs with the same `--out`, and as many new ones as are missing.
 #[expect(clippy::disallowed_types, reason = "students must not be able to predict the seeds")]
-pub fn load_or_draw(out: &Path, count: usize) -> Result<Vec<u64>, String> {
+pub(crate) fn load_or_draw(out: &Path, count: usize) -> Result<Vec<u64>, String> {
     let mut seeds = load(out)?;
     seeds.truncate(count);
     while seeds.len() < count {
@@ -41,7 +41,7 @@ pub fn load_or_draw(out: &Path, count: usize) -> Result<Vec<u64>, String> {
 }
 
 /// Saves the hidden seeds, unless the file has them all. Its folder must exist.
-pub fn keep(out: &Path, seeds: &Seeds) -> io::Result<()> {
+pub(crate) fn keep(out: &Path, seeds: &Seeds) -> io::Result<()> {
     if load(out).map_err(io::Error::other)?.len() as u64 >= seeds.hidden() {
         return Ok(());
     }

@@ -14,7 +14,7 @@ const BLACKBOARD_ID: &[&str] = &["Username", "Benutzername"];
 
 /// The positions of the columns that the grader uses.
 #[derive(Clone, Debug, Default)]
-pub struct Columns {
+pub(crate) struct Columns {
     /// The column by which the platform finds a student.
     pub id: usize,
     pub grade: usize,
@@ -35,7 +35,7 @@ pub struct Columns {
 }
 
 /// Returns the titles of the columns that a platform needs to import a sheet.
-pub fn required(platform: Platform) -> &'static [&'static [&'static str]] {
+pub(crate) fn required(platform: Platform) -> &'static [&'static [&'static str]] {
     match platform {
         Platform::Moodle => &[MOODLE_ID, MOODLE_GRADE, MOODLE_MODIFIED],
         Platform::Canvas => &[&["Student", "LastName"], &["ID"], &["Section"]],
@@ -44,7 +44,7 @@ pub fn required(platform: Platform) -> &'static [&'static [&'static str]] {
 }
 
 /// Returns the first column with one of these titles, ignoring case.
-pub fn find(header: &Row, titles: &[&str]) -> Option<usize> {
+pub(crate) fn find(header: &Row, titles: &[&str]) -> Option<usize> {
     let has_title = |at: &usize| {
         let found = header.cell(*at).to_lowercase();
         titles.iter().any(|it| it.to_lowercase() == found)
@@ -65,7 +65,7 @@ fn find_imported(header: &mut Row, titles: &[&str]) -> Option<usize> {
 
 impl Columns {
     /// Finds the columns in a header that has the [required] ones. `wanted` is `--column`.
-    pub fn new(
+    pub(crate) fn new(
         platform: Platform,
         header: &mut Row,
         rows: &[Row],
@@ -179,7 +179,7 @@ impl Columns {
     }
 
     /// Returns the possible points in hundredths.
-    pub fn points(&self) -> Result<u64, String> {
+    pub(crate) fn points(&self) -> Result<u64, String> {
         match table::hundredths(&self.maximum) {
             Ok(0) => Err("the assignment has 0 points: set its points on the platform".into()),
             Ok(points) => Ok(points),

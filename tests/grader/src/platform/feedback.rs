@@ -13,14 +13,18 @@ use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
 /// The name of the zip in the folder of the results.
-pub const FILE: &str = "feedback.zip";
+pub(crate) const FILE: &str = "feedback.zip";
 
 /// Paths with contents.
 type Files = Vec<(String, Vec<u8>)>;
 
 /// Returns the zip, or `None` if the platforms can take no feedback for these submissions. `out` is
 /// the folder of the results.
-pub fn archive(out: &Path, sources: &[Source], results: &[Scored]) -> io::Result<Option<Vec<u8>>> {
+pub(crate) fn archive(
+    out: &Path,
+    sources: &[Source],
+    results: &[Scored],
+) -> io::Result<Option<Vec<u8>>> {
     let mut files = Files::new();
     for source in sources {
         let Some(result) = results.iter().find(|it| it.grade.submission == source.name) else {

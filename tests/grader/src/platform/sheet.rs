@@ -13,14 +13,14 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The name of the filled sheet in the folder of the results.
-pub const FILE: &str = "filled-sheet.csv";
+pub(crate) const FILE: &str = "filled-sheet.csv";
 
 /// A comment quotes at most this many characters of an error.
 const MAX_QUOTED: usize = 300;
 
 /// A grade sheet, with the row of each submission.
 #[derive(Clone, Debug)]
-pub struct Sheet {
+pub(crate) struct Sheet {
     platform: Platform,
     header: Row,
     rows: Vec<Row>,
@@ -35,7 +35,7 @@ pub struct Sheet {
 
 /// A sheet with grades.
 #[derive(Debug)]
-pub struct Filled {
+pub(crate) struct Filled {
     pub bytes: Vec<u8>,
     /// What the teacher should know before the import.
     pub notes: Vec<String>,
@@ -43,7 +43,11 @@ pub struct Filled {
 
 impl Sheet {
     /// Parses the sheet of the platform that the submissions are from. `column` is `--column`.
-    pub fn parse(text: &str, column: Option<&str>, sources: &[Source]) -> Result<Self, String> {
+    pub(crate) fn parse(
+        text: &str,
+        column: Option<&str>,
+        sources: &[Source],
+    ) -> Result<Self, String> {
         let platform = platform_of(sources)?;
         let (mut header, mut rows) = split(text, platform)?;
         if rows.is_empty() {
@@ -116,19 +120,19 @@ impl Sheet {
     }
 
     /// Returns the id in the row of a submission.
-    pub fn id(&self, submission: &str) -> Option<&str> {
+    pub(crate) fn id(&self, submission: &str) -> Option<&str> {
         Some(self.rows[*self.submissions.get(submission)?].cell(self.columns.id))
     }
 
     /// Returns how late a submission is, if the sheet has Moodle's status.
-    pub fn late(&self, submission: &str) -> Option<Late> {
+    pub(crate) fn late(&self, submission: &str) -> Option<Late> {
         let status = self.columns.status?;
         let row = self.submissions.get(submission);
         Some(row.map_or(Late::No, |at| Late::of_moodle(self.rows[*at].cell(status))))
     }
 
     /// Enters the final points, scaled to the sheet's possible points, and a comment.
-    pub fn fill(&self, results: &[Scored]) -> Filled {
+    pub(crate) fn fill(&self, results: &[Scored]) -> Filled {
         let Columns { grade: column, feedback, feedback_format, .. } = self.columns;
         let (mut rows, mut notes) = (self.rows.clone(), Vec::new());
         if self.platform == Platform::Moodle {

@@ -15,7 +15,7 @@ use std::fmt::Write;
 
 /// What the summary shows beside the grades.
 #[derive(Debug, Default)]
-pub struct Extras {
+pub(crate) struct Extras {
     /// The files beside the summary that the platform imports.
     pub files: Vec<&'static str>,
     /// What the teacher should know before the import.
@@ -25,7 +25,7 @@ pub struct Extras {
 /// Returns a table in the format of RFC 4180: name, status, final points, possible points, and the
 /// points of each graded part before a late penalty. The field of a part that wasn't submitted is
 /// empty. If there are weights, a safety cap, late submissions or attempts, their columns follow.
-pub fn csv(results: &[Scored]) -> String {
+pub(crate) fn csv(results: &[Scored]) -> String {
     let mut out = "submission,status,points,of".to_string();
     let parts = parts(results);
     for part in &parts {
@@ -97,7 +97,7 @@ fn field(text: &str) -> String {
 }
 
 /// Returns a page with the points by lab, and how many submissions passed each scenario.
-pub fn html(results: &[Scored], extras: &Extras) -> String {
+pub(crate) fn html(results: &[Scored], extras: &Extras) -> String {
     let run = results.iter().filter(|it| was_run(&it.grade)).count();
     let mut body = format!(
         "<h1>Grades</h1>\n<p class=\"total\"><b>{}</b> submissions, {run} of which were run</p>\n\

@@ -14,7 +14,7 @@ use serde_json::Value;
 /// When Gradescope shows a test to students.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
-pub enum Visibility {
+pub(crate) enum Visibility {
     /// At once
     Visible,
     /// After the due date
@@ -55,7 +55,7 @@ struct Points {
 }
 
 /// Returns the content of the file. `hidden` applies to all that depends on the hidden seeds.
-pub fn text(grade: &AnyGrade, score: &Score, hidden: Visibility) -> String {
+pub(crate) fn text(grade: &AnyGrade, score: &Score, hidden: Visibility) -> String {
     let mut paragraphs = overview(grade, Some(score));
     let mut all = Vec::new();
     if hidden == Visibility::Visible || grade.hidden == 0 {

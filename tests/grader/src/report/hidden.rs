@@ -6,12 +6,12 @@ use crate::saved_grades;
 use std::fmt::Write;
 
 /// Returns the path of a submission's file, relative to the folder of all results.
-pub fn path(submission: &str) -> String {
+pub(crate) fn path(submission: &str) -> String {
     format!("{}/{submission}.txt", saved_grades::FOLDER)
 }
 
 /// Returns the content of the file, or `None` if the grade has no details of a hidden seed.
-pub fn text(grade: &AnyGrade) -> Option<String> {
+pub(crate) fn text(grade: &AnyGrade) -> Option<String> {
     let mut body = String::new();
     for scenario in scenarios(grade) {
         let mut failures = String::new();

@@ -69,7 +69,7 @@ struct ScenarioObject<'a> {
 
 /// Returns the content of the file. For a submission, a lab or a scenario, `credit` has the
 /// points reached, and `points` the possible points.
-pub fn text(grade: &AnyGrade, score: &Score) -> String {
+pub(crate) fn text(grade: &AnyGrade, score: &Score) -> String {
     let AnyGrade { submission, visible, hidden, parts, stopped, remarks, labs } = grade;
     let object = Object {
         submission,

@@ -10,7 +10,7 @@ use linearizability::escape;
 use std::fmt::Write;
 
 /// Returns the content of the file: well-formed XML 1.0 for any texts in the grade.
-pub fn text(grade: &AnyGrade, score: &Score) -> String {
+pub(crate) fn text(grade: &AnyGrade, score: &Score) -> String {
     let mut out = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".to_string();
     let errors = usize::from(grade.stopped.is_some());
     let (all, failures, skipped) = count(scenarios(grade));

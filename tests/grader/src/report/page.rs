@@ -16,7 +16,7 @@ use std::fmt::Write;
 const STYLE: &str = include_str!("page.css");
 
 /// Returns the page.
-pub fn html(grade: &AnyGrade, score: &Score) -> String {
+pub(crate) fn html(grade: &AnyGrade, score: &Score) -> String {
     let lacks_a_lab = score.points() > 100 * u64::from(grade.points());
     let total = if score.is_adjusted() || lacks_a_lab {
         format!("<b>{}</b> of {} points", points(score.credit()), short(score.points()))
@@ -44,7 +44,7 @@ pub fn html(grade: &AnyGrade, score: &Score) -> String {
 }
 
 /// Returns a complete page with this body.
-pub fn frame(title: &str, body: &str) -> String {
+pub(crate) fn frame(title: &str, body: &str) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n\
          <meta http-equiv=\"Content-Security-Policy\" \
@@ -56,12 +56,12 @@ pub fn frame(title: &str, body: &str) -> String {
 }
 
 /// Escapes a text for HTML.
-pub fn text(text: &str) -> String {
+pub(crate) fn text(text: &str) -> String {
     escape(&clean(text))
 }
 
 /// Encodes a path as a relative URL.
-pub fn address(name: &str) -> String {
+pub(crate) fn address(name: &str) -> String {
     let mut out = String::new();
     for byte in name.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_./".contains(&byte) {

@@ -13,22 +13,22 @@ pub fn points(hundredths: u64) -> String {
 }
 
 /// Formats hundredths without needless decimals: `12.5`, `100`.
-pub fn short(hundredths: u64) -> String {
+pub(crate) fn short(hundredths: u64) -> String {
     points(hundredths).trim_end_matches('0').trim_end_matches('.').to_string()
 }
 
 /// Formats a whole number of points: `1 point`, `5 points`.
-pub fn of_points(points: u32) -> String {
+pub(crate) fn of_points(points: u32) -> String {
     format!("{points} point{}", if points == 1 { "" } else { "s" })
 }
 
 /// Converts hundredths of points to points, which JSON shows with at most two decimals.
-pub fn number(hundredths: u64) -> f64 {
+pub(crate) fn number(hundredths: u64) -> f64 {
     hundredths as f64 / 100.0
 }
 
 /// Removes control characters, which XML 1.0 can't represent.
-pub fn clean(text: &str) -> String {
+pub(crate) fn clean(text: &str) -> String {
     let is_valid = |c: char| match c {
         '\t' | '\n' => true,
         '\u{fffe}' | '\u{ffff}' => false,
@@ -39,7 +39,7 @@ pub fn clean(text: &str) -> String {
 
 /// The result of a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     /// Every seed passed.
     Passed,
     /// A seed failed.
@@ -50,7 +50,7 @@ pub enum Verdict {
 
 impl Verdict {
     /// Returns the result of a scenario.
-    pub fn of(scenario: &ScenarioGrade) -> Self {
+    pub(crate) fn of(scenario: &ScenarioGrade) -> Self {
         if scenario.passed == 0 && scenario.failures.is_empty() {
             Self::NotRun
         } else if scenario.passed == scenario.seeds() {
@@ -62,7 +62,7 @@ impl Verdict {
 }
 
 /// Returns the name of a grading step.
-pub fn stage(stage: Stage) -> &'static str {
+pub(crate) fn stage(stage: Stage) -> &'static str {
     match stage {
         Stage::Reading => "reading",
         Stage::Inspection => "inspection",
@@ -71,17 +71,17 @@ pub fn stage(stage: Stage) -> &'static str {
 }
 
 /// Returns all scenarios, in order.
-pub fn scenarios(grade: &AnyGrade) -> impl Iterator<Item = &ScenarioGrade> {
+pub(crate) fn scenarios(grade: &AnyGrade) -> impl Iterator<Item = &ScenarioGrade> {
     grade.labs.iter().flat_map(|lab| &lab.scenarios)
 }
 
 /// Whether any scenario was run.
-pub fn was_run(grade: &AnyGrade) -> bool {
+pub(crate) fn was_run(grade: &AnyGrade) -> bool {
     scenarios(grade).any(|scenario| Verdict::of(scenario) != Verdict::NotRun)
 }
 
 /// Describes how many seeds passed.
-pub fn seeds(scenario: &ScenarioGrade) -> String {
+pub(crate) fn seeds(scenario: &ScenarioGrade) -> String {
     let all = scenario.seeds();
     let plural = if all == 1 { "" } else { "s" };
     match (Verdict::of(scenario), scenario.not_run) {
@@ -92,25 +92,25 @@ pub fn seeds(scenario: &ScenarioGrade) -> String {
 }
 
 /// Returns the failing seeds to show, those with details first.
-pub fn shown_failures(scenario: &ScenarioGrade) -> impl Iterator<Item = &RunFailure> {
+pub(crate) fn shown_failures(scenario: &ScenarioGrade) -> impl Iterator<Item = &RunFailure> {
     let (with, without): (Vec<_>, Vec<_>) =
         scenario.failures.iter().partition(|failure| failure.facts.is_some());
     with.into_iter().chain(without).take(SHOWN)
 }
 
 /// Returns `… and 12 more` if not all failing seeds are shown.
-pub fn more(scenario: &ScenarioGrade) -> Option<String> {
+pub(crate) fn more(scenario: &ScenarioGrade) -> Option<String> {
     let rest = scenario.failures.len().checked_sub(SHOWN).filter(|rest| *rest > 0)?;
     Some(format!("… and {rest} more"))
 }
 
 /// Returns the scenarios whose runs all reach code that isn't written yet.
-pub fn unwritten(grade: &AnyGrade) -> Vec<&ScenarioGrade> {
+pub(crate) fn unwritten(grade: &AnyGrade) -> Vec<&ScenarioGrade> {
     scenarios(grade).filter(|scenario| scenario.is_unwritten()).collect()
 }
 
 /// Counts scenarios by part: `3 scenarios (2B 1, 2C 2)`.
-pub fn by_part(scenarios: &[&ScenarioGrade]) -> String {
+pub(crate) fn by_part(scenarios: &[&ScenarioGrade]) -> String {
     let parts: Vec<String> = scenarios
         .chunk_by(|a, b| a.part == b.part)
         .map(|some| format!("{} {}", some[0].part.to_uppercase(), some.len()))
@@ -120,7 +120,7 @@ pub fn by_part(scenarios: &[&ScenarioGrade]) -> String {
 }
 
 /// Describes a scenario and its failures in plain text.
-pub fn describe(scenario: &ScenarioGrade) -> String {
+pub(crate) fn describe(scenario: &ScenarioGrade) -> String {
     let mut text = format!("{}\n{}\n", scenario.about, seeds(scenario));
     if scenario.is_unwritten() {
         let _ = writeln!(text, "\n{}", Reason::NotWritten);
@@ -139,10 +139,10 @@ pub fn describe(scenario: &ScenarioGrade) -> String {
 }
 
 /// The words before a [`search_command`].
-pub const SEARCH: &str = "Only hidden seeds fail. To find such a failure, try more seeds:";
+pub(crate) const SEARCH: &str = "Only hidden seeds fail. To find such a failure, try more seeds:";
 
 /// Returns a command with which the student can look for a failure, if only hidden seeds fail.
-pub fn search_command(scenario: &ScenarioGrade) -> Option<String> {
+pub(crate) fn search_command(scenario: &ScenarioGrade) -> Option<String> {
     let ScenarioGrade { name, failures, .. } = scenario;
     if failures.is_empty() || failures.iter().any(|it| it.seed.visible().is_some()) {
         return None;
@@ -151,7 +151,7 @@ pub fn search_command(scenario: &ScenarioGrade) -> Option<String> {
 }
 
 /// Returns the paragraphs about a whole submission. Without a `score`, they have no points.
-pub fn overview(grade: &AnyGrade, score: Option<&Score>) -> Vec<String> {
+pub(crate) fn overview(grade: &AnyGrade, score: Option<&Score>) -> Vec<String> {
     let mut paragraphs = Vec::new();
     if let Some(stopped) = &grade.stopped {
         paragraphs.push(format!("{}:\n{}", stopped.at, stopped.why.join("\n")));
@@ -174,7 +174,7 @@ pub fn overview(grade: &AnyGrade, score: Option<&Score>) -> Vec<String> {
 }
 
 /// Returns the points and the failures of a submission as plain text.
-pub fn report(grade: &AnyGrade, score: &Score) -> String {
+pub(crate) fn report(grade: &AnyGrade, score: &Score) -> String {
     let (credit, of) = (points(score.credit()), short(score.points()));
     let mut paragraphs = vec![format!("{}: {credit} of {of} points", grade.submission)];
     paragraphs.extend(overview(grade, Some(score)));
@@ -188,7 +188,7 @@ pub fn report(grade: &AnyGrade, score: &Score) -> String {
 }
 
 /// Describes a failed run in plain text.
-pub fn describe_failure(failure: &RunFailure) -> String {
+pub(crate) fn describe_failure(failure: &RunFailure) -> String {
     let mut text = format!("\n{}: {}\n", failure.seed, failure.reason);
     let Some(facts) = &failure.facts else { return text };
     for line in facts.text.lines() {
@@ -207,7 +207,7 @@ pub fn describe_failure(failure: &RunFailure) -> String {
 }
 
 /// Explains how points are counted.
-pub fn scoring(grade: &AnyGrade, score: &Score) -> String {
+pub(crate) fn scoring(grade: &AnyGrade, score: &Score) -> String {
     let AnyGrade { visible, hidden, .. } = grade;
     let only = grade.parts.titles().map(|it| format!("Only these parts are graded: {it}. "));
     let only = only.unwrap_or_default();

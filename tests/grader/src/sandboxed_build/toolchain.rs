@@ -10,7 +10,7 @@ use toml::{Table, Value};
 
 /// The folders of the compiler itself, not of `rustup`'s proxies.
 #[derive(Debug)]
-pub struct Toolchain {
+pub(crate) struct Toolchain {
     pub sysroot: PathBuf,
     /// The user's own, with the sources of packages.
     pub cargo_home: PathBuf,
@@ -19,7 +19,7 @@ pub struct Toolchain {
 }
 
 impl Toolchain {
-    pub fn find(root: &Path) -> io::Result<Self> {
+    pub(crate) fn find(root: &Path) -> io::Result<Self> {
         let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
         let asked = Command::new(&rustc).args(["--print", "sysroot"]).current_dir(root).output();
         let output = asked.map_err(|error| {
@@ -41,14 +41,14 @@ impl Toolchain {
     }
 
     /// Returns the folders with vendored packages.
-    pub fn vendored(&self) -> impl Iterator<Item = PathBuf> {
+    pub(crate) fn vendored(&self) -> impl Iterator<Item = PathBuf> {
         let all = self.sources.get("source").and_then(Value::as_table).into_iter().flatten();
         all.flat_map(|(_, source)| LOCAL.iter().filter_map(|key| source.get(key)?.as_str()))
             .map(PathBuf::from)
     }
 
     /// Creates a home for cargo that has the user's packages, and returns it.
-    pub fn create_home(&self, home: &Path) -> io::Result<PathBuf> {
+    pub(crate) fn create_home(&self, home: &Path) -> io::Result<PathBuf> {
         #[cfg(unix)]
         {
             fs::create_dir_all(home)?;
@@ -66,7 +66,7 @@ impl Toolchain {
     }
 
     /// Compiles a library for `LD_PRELOAD` that lets compilers work under the first version of Landlock, and returns it.
-    pub fn build_rename(&self, folder: &Path) -> io::Result<PathBuf> {
+    pub(crate) fn build_rename(&self, folder: &Path) -> io::Result<PathBuf> {
         let (source, library) = (folder.join("rename.rs"), folder.join("librename.so"));
         fs::write(&source, include_str!("rename.rs"))?;
         let mut rustc = Command::new(self.sysroot.join("bin/rustc"));

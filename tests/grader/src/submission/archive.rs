@@ -10,13 +10,13 @@ use std::path::Path;
 use zip::ZipArchive;
 
 /// The maximum size of an unpacked tar in bytes. It may have `target` and `.git`, which a zip lets the grader skip.
-pub const TAR_BYTES: u64 = 1 << 30;
+pub(crate) const TAR_BYTES: u64 = 1 << 30;
 
 /// Gets the path and the content of each file, and returns the number of bytes if it has read the file.
-pub type Visit<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> Result<Option<u64>, String>;
+pub(crate) type Visit<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> Result<Option<u64>, String>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub(crate) enum Format {
     Zip,
     Tar,
     TarGz,
@@ -33,14 +33,14 @@ const EXTENSIONS: [(&str, Format); 4] = [
 const UNSUPPORTED: [&str; 6] = ["7z", "bz2", "gz", "rar", "xz", "zst"];
 
 /// Whether a file is an archive that the grader can't open, by its extension.
-pub fn is_unsupported(name: &str) -> bool {
+pub(crate) fn is_unsupported(name: &str) -> bool {
     let extension = Path::new(name).extension().unwrap_or_default();
     UNSUPPORTED.iter().any(|it| extension.eq_ignore_ascii_case(it)) && Format::of(name).is_none()
 }
 
 impl Format {
     /// Returns the format for a file name, and the name without the extension.
-    pub fn of(name: &str) -> Option<(Self, &str)> {
+    pub(crate) fn of(name: &str) -> Option<(Self, &str)> {
         EXTENSIONS.iter().find_map(|(extension, format)| {
             let (stem, end) = name.split_at_checked(name.len().checked_sub(extension.len())?)?;
             (end.eq_ignore_ascii_case(extension) && !stem.is_empty()).then_some((*format, stem))
@@ -49,7 +49,7 @@ impl Format {
 }
 
 /// Visits the files of a folder whose paths begin with `prefix`. Ignores links.
-pub fn walk_folder(folder: &Path, prefix: &str, visit: Visit<'_>) -> Result<(), String> {
+pub(crate) fn walk_folder(folder: &Path, prefix: &str, visit: Visit<'_>) -> Result<(), String> {
     let place = if prefix.is_empty() { "the folder" } else { prefix };
     let unreadable = |error: io::Error| format!("can't read {place}: {error}");
     let mut entries: Vec<_> =
@@ -66,7 +66,7 @@ pub fn walk_folder(folder: &Path, prefix: &str, visit: Visit<'_>) -> Result<(), 
 }
 
 /// Visits a file, or the files of a folder, under another name.
-pub fn walk_entry(path: &Path, name: &str, visit: Visit<'_>) -> Result<(), String> {
+pub(crate) fn walk_entry(path: &Path, name: &str, visit: Visit<'_>) -> Result<(), String> {
     let unreadable = |error: io::Error| format!("can't read {name}: {error}");
     let kind = fs::symlink_metadata(path).map_err(unreadable)?.file_type();
     if tree::is_ignored(name) || name.matches('/').count() > tree::FILE_DEPTH {
@@ -82,7 +82,7 @@ pub fn walk_entry(path: &Path, name: &str, visit: Visit<'_>) -> Result<(), Strin
 }
 
 /// Visits the files of an archive whose paths are wanted.
-pub fn walk(
+pub(crate) fn walk(
     archive: impl Read + Seek,
     format: Format,
     is_wanted: &dyn Fn(&str) -> bool,
@@ -96,7 +96,7 @@ pub fn walk(
 }
 
 /// Returns the paths of the files in a zip.
-pub fn names_in_zip(path: &Path) -> Result<Vec<String>, String> {
+pub(crate) fn names_in_zip(path: &Path) -> Result<Vec<String>, String> {
     let file = File::open(path).map_err(|error| broken(&error))?;
     names_of(&ZipArchive::new(BufReader::new(file)).map_err(|error| broken(&error))?)
 }
@@ -127,7 +127,7 @@ fn walk_zip(
     Ok(())
 }
 
-pub fn walk_tar(
+pub(crate) fn walk_tar(
     stream: impl Read,
     is_wanted: &dyn Fn(&str) -> bool,
     visit: Visit<'_>,

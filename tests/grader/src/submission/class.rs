@@ -16,13 +16,13 @@ const NOTES: [&str; 10] =
     [".csv", ".html", ".json", ".md", ".tsv", ".txt", ".xls", ".xlsx", ".yaml", ".yml"];
 
 /// Returns a submission for each student in a folder or a zip. `results` is the grader's own folder.
-pub fn students(path: &Path, results: &Path) -> Result<Vec<Source>, String> {
+pub(crate) fn students(path: &Path, results: &Path) -> Result<Vec<Source>, String> {
     // Other names can look like those of Canvas, but then they all begin alike.
     find_students(path, results, 2)
 }
 
 /// Does the same for a platform's export, which may have only one student.
-pub fn students_of_export(path: &Path, results: &Path) -> Result<Vec<Source>, String> {
+pub(crate) fn students_of_export(path: &Path, results: &Path) -> Result<Vec<Source>, String> {
     find_students(path, results, 1)
 }
 
@@ -110,7 +110,7 @@ fn add(source: &mut Source, path: String, new: Entry) {
 
 /// Returns whether these are different students: a platform has named several, or several have the
 /// same lab, and not the name of a lab's folder.
-pub fn is_class(students: &[Source]) -> bool {
+pub(crate) fn is_class(students: &[Source]) -> bool {
     let platforms: Vec<Platform> =
         students.iter().filter_map(|it| Some(it.origin.as_ref()?.platform())).collect();
     // Some of a student's own files can have names like those of Canvas.
@@ -169,7 +169,7 @@ fn entries(path: &Path) -> Result<(String, BTreeMap<String, bool>), String> {
 }
 
 /// Returns a submission for each path. If their last parts don't differ, the names are the parts that do.
-pub fn named_apart(paths: &[PathBuf]) -> Vec<Source> {
+pub(crate) fn named_apart(paths: &[PathBuf]) -> Vec<Source> {
     let mut sources: Vec<Source> = paths.iter().map(|path| Source::whole(path)).collect();
     if sources.iter().map(|it| &it.name).collect::<BTreeSet<_>>().len() == sources.len() {
         return sources;

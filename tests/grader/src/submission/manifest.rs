@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use toml::{Table, Value};
 
 /// A lab's package.
-pub struct Found<'a> {
+pub(crate) struct Found<'a> {
     /// The path of the manifest.
     pub file: &'a str,
     pub lab: AnyLab,
@@ -19,7 +19,7 @@ pub struct Found<'a> {
 }
 
 /// Parses a manifest. Returns it with the name of its package, or `None` if it only describes a workspace.
-pub fn parse(file: &str, text: &[u8]) -> Result<Option<(String, Table)>, String> {
+pub(crate) fn parse(file: &str, text: &[u8]) -> Result<Option<(String, Table)>, String> {
     let text = str::from_utf8(text).map_err(|_| format!("`{file}` isn't UTF-8"))?;
     let manifest: Table =
         text.parse().map_err(|error| format!("`{file}` isn't a valid manifest: {error}"))?;
@@ -29,7 +29,7 @@ pub fn parse(file: &str, text: &[u8]) -> Result<Option<(String, Table)>, String>
 
 /// Returns the manifest for the files of a folder `src`, if they implement the trait of a lab. If
 /// they are the submission's only crate, it is enough that they name the trait.
-pub fn for_sources(files: &[(String, Vec<u8>)], is_only_crate: bool) -> Option<String> {
+pub(crate) fn for_sources(files: &[(String, Vec<u8>)], is_only_crate: bool) -> Option<String> {
     use AnyLab::{Lab2, Lab3, Lab4A, Lab4B, Moves, Once, Rsm, Versions};
     let code: String =
         files.iter().map(|(_, bytes)| code_of(&String::from_utf8_lossy(bytes))).collect();
@@ -68,7 +68,7 @@ pub fn for_sources(files: &[(String, Vec<u8>)], is_only_crate: bool) -> Option<S
 }
 
 /// Returns the words of a source, without the lines that are comments.
-pub fn code_of(source: &str) -> String {
+pub(crate) fn code_of(source: &str) -> String {
     let lines = source
         .trim_start_matches('\u{feff}')
         .lines()
@@ -78,7 +78,11 @@ pub fn code_of(source: &str) -> String {
 
 impl Found<'_> {
     /// Reads the crate. `labs` are all labs of the submission.
-    pub fn read(&self, tree: &Tree, labs: &BTreeSet<AnyLab>) -> Result<AnyCrate, Vec<String>> {
+    pub(crate) fn read(
+        &self,
+        tree: &Tree,
+        labs: &BTreeSet<AnyLab>,
+    ) -> Result<AnyCrate, Vec<String>> {
         let package = self.package(tree);
         let labs: Vec<&str> = labs.iter().map(|it| it.package()).collect();
         let mut errors = package.unsupported();
@@ -93,16 +97,16 @@ impl Found<'_> {
     }
 
     /// Returns whether the manifest names a lab as a dependency.
-    pub fn depends_on(&self, lab: AnyLab) -> bool {
+    pub(crate) fn depends_on(&self, lab: AnyLab) -> bool {
         self.manifest.get("dependencies").is_some_and(|it| it.get(lab.package()).is_some())
     }
 
     /// Returns the folder of the crate: empty, or with a `/` at the end.
-    pub fn folder(&self) -> &str {
+    pub(crate) fn folder(&self) -> &str {
         self.file.strip_suffix("Cargo.toml").unwrap_or_default()
     }
 
-    pub fn package<'a>(&'a self, tree: &'a Tree) -> Package<'a> {
+    pub(crate) fn package<'a>(&'a self, tree: &'a Tree) -> Package<'a> {
         Package {
             name: self.lab.package(),
             manifest: &self.manifest,

@@ -14,7 +14,7 @@ const INNER_BYTES: u64 = 512 << 20;
 
 /// A folder or an archive, or one student's entries in it.
 #[derive(Clone, Debug)]
-pub struct Source {
+pub(crate) struct Source {
     pub name: String,
     pub path: PathBuf,
     /// The student's files and folders, each with the name that the student has given it. `None` means all.
@@ -24,7 +24,7 @@ pub struct Source {
 }
 
 impl Source {
-    pub fn whole(path: &Path) -> Self {
+    pub(crate) fn whole(path: &Path) -> Self {
         Self { name: name_of(path), path: path.into(), entries: None, origin: None }
     }
 

@@ -8,28 +8,28 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 /// The maximum size of the sources of a submission, in bytes.
-pub const BYTES: u64 = 16 << 20;
+pub(crate) const BYTES: u64 = 16 << 20;
 /// The maximum number of files in a submission.
-pub const FILES: usize = 2000;
+pub(crate) const FILES: usize = 2000;
 /// The maximum size of a file in bytes.
-pub const FILE_BYTES: u64 = 1 << 20;
+pub(crate) const FILE_BYTES: u64 = 1 << 20;
 /// A crate may be at most this many folders deep.
-pub const DEPTH: usize = 8;
+pub(crate) const DEPTH: usize = 8;
 /// Files that are more than this many folders deep are ignored.
-pub const FILE_DEPTH: usize = 16;
+pub(crate) const FILE_DEPTH: usize = 16;
 /// The maximum length of a path in bytes.
 const NAME_BYTES: usize = 400;
 
 /// Files by path, with `/` between folders.
 #[derive(Debug, Default)]
-pub struct Tree {
+pub(crate) struct Tree {
     files: BTreeMap<String, Vec<u8>>,
     bytes: u64,
 }
 
 impl Tree {
     /// Adds a file that [is needed](is_needed). Returns its size in bytes.
-    pub fn add(&mut self, name: String, content: impl Read) -> Result<u64, String> {
+    pub(crate) fn add(&mut self, name: String, content: impl Read) -> Result<u64, String> {
         if name.len() > NAME_BYTES || name.chars().any(char::is_control) {
             return Err(format!(
                 "`{}…`: a path can have at most {NAME_BYTES} bytes and no control characters",
@@ -59,7 +59,7 @@ impl Tree {
     }
 
     /// Returns the paths and contents of all manifests that are at most [`DEPTH`] folders deep.
-    pub fn manifests(&self) -> impl Iterator<Item = (&str, &[u8])> {
+    pub(crate) fn manifests(&self) -> impl Iterator<Item = (&str, &[u8])> {
         let is_one = |name: &str| {
             let folders = name.matches('/').count();
             folders <= DEPTH && name.rsplit('/').next() == Some("Cargo.toml")
@@ -69,13 +69,16 @@ impl Tree {
     }
 
     /// Returns the files whose paths start with `prefix`: the rest of the path, and the content.
-    pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a [u8])> {
+    pub(crate) fn below<'a>(
+        &'a self,
+        prefix: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a [u8])> {
         let files = self.files.range(prefix.to_string()..);
         files.map_while(move |(name, bytes)| Some((name.strip_prefix(prefix)?, bytes.as_slice())))
     }
 
     /// Adds the sources that are handed in without their crate, as crates.
-    pub fn complete_crates(&mut self) -> Result<(), String> {
+    pub(crate) fn complete_crates(&mut self) -> Result<(), String> {
         let folders = self.files.keys().filter_map(|name| name.strip_suffix("lib.rs"));
         let folders: Vec<String> =
             folders.filter(|it| it.is_empty() || it.ends_with('/')).map(String::from).collect();
@@ -107,18 +110,18 @@ impl Tree {
     }
 
     /// Whether there is no file.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.files.is_empty()
     }
 
     /// Whether there is a file with this path.
-    pub fn has(&self, name: &str) -> bool {
+    pub(crate) fn has(&self, name: &str) -> bool {
         self.files.contains_key(name)
     }
 }
 
 /// Returns the error for a submission that is too large.
-pub fn too_large() -> String {
+pub(crate) fn too_large() -> String {
     format!("the sources have more than {BYTES} bytes: hand in only the labs' crates")
 }
 
@@ -126,7 +129,7 @@ pub fn too_large() -> String {
 ///
 /// # Errors
 /// If the path leads out of the archive.
-pub fn clean(name: &str) -> Result<String, String> {
+pub(crate) fn clean(name: &str) -> Result<String, String> {
     let name = name.replace('\\', "/");
     let parts: Vec<_> = name.split('/').filter(|part| !["", "."].contains(part)).collect();
     if name.starts_with('/') || name.chars().nth(1) == Some(':') || parts.contains(&"..") {
@@ -138,7 +141,7 @@ pub fn clean(name: &str) -> Result<String, String> {
 }
 
 /// Whether a file can be part of a crate, or change how it is built.
-pub fn is_needed(name: &str) -> bool {
+pub(crate) fn is_needed(name: &str) -> bool {
     let file = name.rsplit('/').next().unwrap_or_default();
     let is_settings = name.split('/').any(|part| part == ".cargo");
     (is_source(name) || is_settings || file == "Cargo.toml")
@@ -147,7 +150,7 @@ pub fn is_needed(name: &str) -> bool {
 }
 
 /// Whether a file or folder is hidden, generated, or a sample in a clone of this repository. Below `src`, a folder named `target` is a module and isn't ignored.
-pub fn is_ignored(name: &str) -> bool {
+pub(crate) fn is_ignored(name: &str) -> bool {
     let mut is_in_src = false;
     format!("/{name}/").contains("/tests/submissions/")
         || name.split('/').any(|part| {

@@ -7,13 +7,13 @@ use crate::table::is_digits;
 const SEPARATORS: [char; 5] = ['-', '_', ' ', '.', '('];
 
 /// Returns the name of the archive that a file of a submission is in.
-pub fn archive_of(path: &str) -> Option<&str> {
+pub(crate) fn archive_of(path: &str) -> Option<&str> {
     path.split('/').find(|it| Format::of(it).is_some())
 }
 
 /// Returns the position of the file whose archive is a later version of those of all other files,
 /// or `None` if the names don't say that.
-pub fn latest(paths: &[&str]) -> Option<usize> {
+pub(crate) fn latest(paths: &[&str]) -> Option<usize> {
     let mut stems = Vec::new();
     for path in paths {
         stems.push(Format::of(archive_of(path)?)?.1.to_lowercase());

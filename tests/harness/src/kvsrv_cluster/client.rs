@@ -12,12 +12,12 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 /// A clerk of any type.
-pub trait AnyClerk {
+pub(crate) trait AnyClerk {
     fn call(&mut self, call: Call) -> Pending<'_, Returned>;
 }
 
 /// A clerk of a store with versions.
-pub struct Versioned<C>(pub C);
+pub(crate) struct Versioned<C>(pub C);
 
 impl<C: Clerk> AnyClerk for Versioned<C> {
     fn call(&mut self, call: Call) -> Pending<'_, Returned> {
@@ -27,7 +27,7 @@ impl<C: Clerk> AnyClerk for Versioned<C> {
 }
 
 /// A clerk of a store without versions.
-pub struct Plain<C>(pub C);
+pub(crate) struct Plain<C>(pub C);
 
 impl<C: Clerk<kv::Op, String>> AnyClerk for Plain<C> {
     fn call(&mut self, call: Call) -> Pending<'_, Returned> {

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// A controller of any type.
-pub trait AnyController {
+pub(crate) trait AnyController {
     fn init(&mut self, config: Config) -> Pending<'_, ()>;
     fn query(&mut self) -> Pending<'_, Config>;
     fn change_to(&mut self, config: Config) -> Pending<'_, ()>;
@@ -41,7 +41,7 @@ impl<C: Controller> AnyController for C {
 
 /// The configurations that controllers were given, and those that queries have returned.
 #[derive(Default)]
-pub struct Configs {
+pub(crate) struct Configs {
     given: Vec<Config>,
     returned: LiteMap<ConfigNum, Config>,
     pub handovers: Handovers,
@@ -50,7 +50,7 @@ pub struct Configs {
 impl Configs {
     /// Fails if a change has ended without one of its shards. Call it only for a run that is stuck,
     /// because an install can take effect without a reply.
-    pub fn check_shards(&self) -> Outcome {
+    pub(crate) fn check_shards(&self) -> Outcome {
         let Some((num, shard)) = self.handovers.dropped() else { return Ok(()) };
         ensure!(
             self.returned.keys().all(|returned| *returned < num),
@@ -79,8 +79,7 @@ impl ControllerHandle {
         Self { id, lab: lab.clone(), driver, controller }
     }
 
-    /// Starts a new controller on the same node. Only one of them may work at a time. Added in
-    /// version 0.7.0.
+    /// Starts a new controller on the same node. Only one of them may work at a time.
     #[must_use]
     pub fn successor(&self) -> Self {
         Self::new(&self.lab, self.id, Rc::clone(&self.driver))

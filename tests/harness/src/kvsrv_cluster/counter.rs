@@ -54,7 +54,7 @@ impl StateMachine for Counter {
 
 /// The increments of a run.
 #[derive(Default)]
-pub struct Increments {
+pub(crate) struct Increments {
     pub submitted: u64,
     /// The increments that have succeeded, by the value that they returned. Each has the position
     /// of its call.

@@ -5,14 +5,14 @@ use litemap::LiteMap;
 
 /// A request that takes a shard from its old owner, or gives it to the new one.
 #[derive(Clone, Copy)]
-pub enum Request {
+pub(crate) enum Request {
     Freeze(ConfigNum, Shard),
     Install(ConfigNum, Shard),
     Delete(ConfigNum, Shard),
 }
 
 impl Request {
-    pub fn of(op: &GroupOp) -> Option<Self> {
+    pub(crate) fn of(op: &GroupOp) -> Option<Self> {
         match *op {
             GroupOp::Freeze { shard, num } => Some(Self::Freeze(num, shard)),
             GroupOp::Install { shard, num, .. } => Some(Self::Install(num, shard)),
@@ -32,10 +32,10 @@ enum Stage {
 
 /// How far each move of a shard has come.
 #[derive(Default)]
-pub struct Handovers(LiteMap<(ConfigNum, Shard), Stage>);
+pub(crate) struct Handovers(LiteMap<(ConfigNum, Shard), Stage>);
 
 impl Handovers {
-    pub fn record(&mut self, request: Request, reply: &GroupReply) {
+    pub(crate) fn record(&mut self, request: Request, reply: &GroupReply) {
         let (Request::Freeze(num, shard)
         | Request::Install(num, shard)
         | Request::Delete(num, shard)) = request;
@@ -50,7 +50,7 @@ impl Handovers {
     }
 
     /// Returns the first move whose shard was dropped, but not installed.
-    pub fn dropped(&self) -> Option<(ConfigNum, Shard)> {
+    pub(crate) fn dropped(&self) -> Option<(ConfigNum, Shard)> {
         self.0.iter().find(|(_, stage)| **stage == Stage::Dropped).map(|(it, _)| *it)
     }
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 const MAX_LISTED: usize = 3;
 
 /// A lock of any type.
-pub trait AnyLock {
+pub(crate) trait AnyLock {
     fn acquire(&mut self) -> Pending<'_, ()>;
     fn release(&mut self) -> Pending<'_, ()>;
 }
@@ -44,12 +44,12 @@ struct Handle {
 
 /// All handles of a run.
 #[derive(Default)]
-pub struct Handles(Vec<Handle>);
+pub(crate) struct Handles(Vec<Handle>);
 
 impl Handles {
     /// Says who holds locks and who waits for them. Returns `None` if no handle is in a call.
     #[inline] // Only failures need it, so `scenarios` compiles it, without optimisation.
-    pub fn describe(&self, calls: &ClientHistory<Register>) -> Option<String> {
+    pub(crate) fn describe(&self, calls: &ClientHistory<Register>) -> Option<String> {
         let stuck =
             self.0.iter().find(|it| matches!(it.stage, Stage::Acquires | Stage::Releases))?;
         let mut busy: Vec<_> = self.0.iter().filter(|it| it.stage != Stage::Rests).collect();

@@ -11,7 +11,7 @@ const MAX_SHOWN: usize = 60;
 
 /// An operation of a store with versions, or of one without.
 #[derive(Clone)]
-pub enum Call {
+pub(crate) enum Call {
     Versioned(Op),
     Plain(kv::Op),
 }
@@ -27,14 +27,14 @@ impl fmt::Debug for Call {
 
 /// The result of a [`Call`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Returned {
+pub(crate) enum Returned {
     Versioned(Reply),
     Plain(String),
 }
 
 /// A value and a version for each key. Unlike the model of the Go tests, it checks the versions that gets return, and tells
 /// a missing key from a wrong version.
-pub struct Register;
+pub(crate) struct Register;
 
 impl Model for Register {
     type Op = Call;

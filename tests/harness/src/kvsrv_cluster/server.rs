@@ -19,13 +19,13 @@ use std::time::Duration;
 const MAX_OPEN: (Duration, u32) = (Duration::from_secs(1), 10);
 
 /// What a message can contain.
-pub trait Data: Clone + Debug + Serialize + DeserializeOwned + 'static {}
+pub(crate) trait Data: Clone + Debug + Serialize + DeserializeOwned + 'static {}
 
 impl<T: Clone + Debug + Serialize + DeserializeOwned + 'static> Data for T {}
 
 /// Any message of a lab. A reply has the number of its request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Message<Q, A, R> {
+pub(crate) enum Message<Q, A, R> {
     Raft(R),
     Request(u64, Q),
     Reply(u64, A),
@@ -49,7 +49,7 @@ impl<Q: Data, A: Data, R: Wire> Wire for Message<Q, A, R> {
 
 impl<Q: Data, A: Data, R: Wire + 'static> Message<Q, A, R> {
     /// Returns the message for a client's request.
-    pub fn pack(call: u64, request: Box<dyn Any>) -> AnyMessage {
+    pub(crate) fn pack(call: u64, request: Box<dyn Any>) -> AnyMessage {
         AnyMessage::new(match request.downcast() {
             Ok(request) => Self::Request(call, *request),
             Err(other) => Self::ConfigRequest(call, *other.downcast().expect("it is a request")),
@@ -57,7 +57,7 @@ impl<Q: Data, A: Data, R: Wire + 'static> Message<Q, A, R> {
     }
 
     /// Returns the reply in a message to a client.
-    pub fn unpack(message: AnyMessage) -> (u64, Box<dyn Any>) {
+    pub(crate) fn unpack(message: AnyMessage) -> (u64, Box<dyn Any>) {
         match message.into_inner() {
             Self::Reply(call, reply) => (call, Box::new(reply)),
             Self::ConfigReply(call, reply) => (call, Box::new(reply)),
@@ -67,14 +67,14 @@ impl<Q: Data, A: Data, R: Wire + 'static> Message<Q, A, R> {
 }
 
 /// A server that isn't replicated. `answer` handles a message of type `W`.
-pub struct Single<M, W> {
+pub(crate) struct Single<M, W> {
     machine: M,
     answer: fn(&mut M, W) -> W,
 }
 
 impl<M: StateMachine + Default, W> Single<M, W> {
     /// Starts the server, from the snapshot that a script has put on its disk if there is one.
-    pub fn boot(cx: &mut Context<'_, W>, answer: fn(&mut M, W) -> W) -> Self {
+    pub(crate) fn boot(cx: &mut Context<'_, W>, answer: fn(&mut M, W) -> W) -> Self {
         let mut machine = M::default();
         if !cx.disk.snapshot().is_empty() {
             machine.restore(cx.disk.snapshot());
@@ -108,14 +108,14 @@ impl<M: StateMachine, W: Wire> LabServer for Single<M, W> {
 }
 
 /// The messages of a replicated state machine.
-pub type MessageOf<M, R> = Message<
+pub(crate) type MessageOf<M, R> = Message<
     <M as StateMachine>::Op,
     Submitted<<M as StateMachine>::Reply>,
     <R as Process>::Message,
 >;
 
 /// A server that submits each request to its [`Rsm`], and sends the result to the client.
-pub struct Replicated<M, R> {
+pub(crate) struct Replicated<M, R> {
     rsm: R,
     tickets: u64,
     /// The client and the number of each request without a result.
@@ -126,7 +126,7 @@ pub struct Replicated<M, R> {
 }
 
 impl<M: StateMachine, R: Rsm<M, Raft: Replica>> Replicated<M, R> {
-    pub fn boot(
+    pub(crate) fn boot(
         cx: &mut Context<'_, MessageOf<M, R>>,
         servers: &[NodeId],
         machine: M,

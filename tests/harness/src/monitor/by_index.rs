@@ -4,7 +4,7 @@ const CHUNK: u64 = 1 << 16;
 
 /// Values by log index. The logs of real servers may begin at any index, and have gaps.
 #[derive(Clone, Debug)]
-pub struct ByIndex<T>(Vec<(u64, Vec<Option<T>>)>);
+pub(crate) struct ByIndex<T>(Vec<(u64, Vec<Option<T>>)>);
 
 impl<T> Default for ByIndex<T> {
     fn default() -> Self {
@@ -18,13 +18,13 @@ impl<T> ByIndex<T> {
     }
 
     /// Returns the value at an index.
-    pub fn get(&self, index: u64) -> Option<&T> {
+    pub(crate) fn get(&self, index: u64) -> Option<&T> {
         let chunk = self.find(index / CHUNK).ok()?;
         self.0[chunk].1.get((index % CHUNK) as usize)?.as_ref()
     }
 
     /// Returns the place of the value at an index.
-    pub fn place(&mut self, index: u64) -> &mut Option<T> {
+    pub(crate) fn place(&mut self, index: u64) -> &mut Option<T> {
         let (number, at) = (index / CHUNK, (index % CHUNK) as usize);
         let chunk = self.find(number).unwrap_or_else(|new| {
             self.0.insert(new, (number, Vec::new()));
@@ -38,7 +38,7 @@ impl<T> ByIndex<T> {
     }
 
     /// Returns the highest index for which `place` was called, or 0.
-    pub fn highest(&self) -> u64 {
+    pub(crate) fn highest(&self) -> u64 {
         self.0.last().map_or(0, |(number, values)| number * CHUNK + values.len() as u64 - 1)
     }
 }

@@ -12,7 +12,7 @@ use litemap::LiteMap;
 use raft::Term;
 
 #[derive(Default)]
-pub struct ElectionSafety {
+pub(crate) struct ElectionSafety {
     leaders: LiteMap<Term, NodeId>,
 }
 

@@ -22,7 +22,7 @@ struct Last {
     index: u64,
 }
 
-pub struct InOrder {
+pub(crate) struct InOrder {
     last: Vec<Last>,
     /// The indexes of the entries that leaders have appended in the step of their election.
     no_ops: Vec<u64>,
@@ -30,7 +30,7 @@ pub struct InOrder {
 }
 
 impl InOrder {
-    pub fn new(servers: usize) -> Self {
+    pub(crate) fn new(servers: usize) -> Self {
         Self { last: vec![Last::default(); servers], no_ops: Vec::new(), highest_commit: 0 }
     }
 }

@@ -9,7 +9,7 @@ use super::{Monitor, Step};
 use crate::property::Unsafe;
 use crate::{Outcome, ensure};
 
-pub struct LeaderAppendOnly;
+pub(crate) struct LeaderAppendOnly;
 
 impl Monitor for LeaderAppendOnly {
     fn after(&mut self, step: &Step<'_>) -> Outcome {

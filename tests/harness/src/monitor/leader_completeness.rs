@@ -22,7 +22,7 @@ use litemap::LiteMap;
 use raft::{Index, LogId, Term, View};
 
 #[derive(Default)]
-pub struct LeaderCompleteness {
+pub(crate) struct LeaderCompleteness {
     /// The last committed entry, and the first term in which a server knew that it was committed.
     committed: Option<(LogId, Term)>,
     /// The leader of each term, and the last entry of its log when it was elected.

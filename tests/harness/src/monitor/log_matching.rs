@@ -30,7 +30,7 @@ struct Entry {
 }
 
 #[derive(Default)]
-pub struct LogMatching {
+pub(crate) struct LogMatching {
     /// The first entry seen at each index.
     first: ByIndex<Entry>,
     /// The few entries that have the same index as one in `first`, but another term.

@@ -23,7 +23,7 @@ use raft::{Term, View};
 
 /// When a server writes its vote.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum VoteWrite {
+pub(crate) enum VoteWrite {
     /// In the step in which it votes, like the reference.
     AtOnce,
     /// That is unknown. What the step writes may be something else, such as the term.
@@ -46,14 +46,14 @@ struct Votes {
     durable: Option<Vote>,
 }
 
-pub struct Monotone {
+pub(crate) struct Monotone {
     votes: Vec<Votes>,
     leaders: LiteMap<Term, NodeId>,
     vote_write: VoteWrite,
 }
 
 impl Monotone {
-    pub fn new(servers: usize, vote_write: VoteWrite) -> Self {
+    pub(crate) fn new(servers: usize, vote_write: VoteWrite) -> Self {
         Self { votes: vec![Votes::default(); servers], leaders: LiteMap::new(), vote_write }
     }
 

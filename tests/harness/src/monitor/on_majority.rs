@@ -14,7 +14,7 @@ use crate::{Outcome, ensure};
 use raft::{Index, LogId};
 
 #[derive(Default)]
-pub struct OnMajority {
+pub(crate) struct OnMajority {
     highest_commit: Index,
 }
 

@@ -26,7 +26,7 @@ const MAX_KEPT: usize = 4 << 20;
 const SHOWN: (usize, usize) = (16, 32);
 
 #[derive(Default)]
-pub struct ReplicasAgree {
+pub(crate) struct ReplicasAgree {
     /// The first server at each checked index, the digest of its state, and perhaps the state.
     states: LiteMap<Index, (NodeId, Digest, Option<Vec<u8>>)>,
     kept: usize,
@@ -102,7 +102,7 @@ pub(crate) struct SnapshotsAgree {
 }
 
 impl SnapshotsAgree {
-    pub fn after(&mut self, id: NodeId, life: u32, node: &Node) -> Outcome {
+    pub(crate) fn after(&mut self, id: NodeId, life: u32, node: &Node) -> Outcome {
         let Some((replica, index)) = node.store_at_snapshot() else { return Ok(()) };
         if self.checked.insert(id, (life, index)) == Some((life, index)) {
             return Ok(());

@@ -13,7 +13,7 @@ use super::{Monitor, Step};
 use crate::property::Unsafe;
 use crate::{Outcome, ensure};
 
-pub struct StateMachineSafety;
+pub(crate) struct StateMachineSafety;
 
 impl Monitor for StateMachineSafety {
     fn after(&mut self, step: &Step<'_>) -> Outcome {

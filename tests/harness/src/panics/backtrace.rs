@@ -24,7 +24,7 @@ pub fn load_symbols() {
 
 /// Returns the calls in the implementation, innermost first, such as
 /// `lab2/src/raft.rs:12: on_message`. The list is empty if the program has no debug information.
-pub fn calls_of(trace: &Backtrace) -> Vec<String> {
+pub(crate) fn calls_of(trace: &Backtrace) -> Vec<String> {
     let here = std::env::current_dir().unwrap_or_default();
     parse(&format!("{trace:?}"), &here.to_string_lossy())
 }

@@ -7,19 +7,12 @@ properties! {
     Skipped {
         NotReached = "situation not reached",
         PreVote = "doesn't apply with Freedom::PreVote",
-        /// Added in version 0.8.0.
         NoPreVote = "needs a Raft with pre-vote",
-        /// Added in version 0.8.0.
         NoDisk = "needs a disk, because a server restarts",
-        /// Added in version 0.8.0.
         NoSnapshots = "needs snapshots",
-        /// Added in version 0.8.0.
         Traffic = "tests a limit of lab 2 on traffic",
-        /// Added in version 0.8.0.
         SlowRepair = "tests that logs are repaired as fast as lab 2 demands",
-        /// Added in version 0.8.0.
         Figure2 = "tests a rule of figure 2 that only makes elections faster",
-        /// Added in version 0.8.0.
         Repeats = "passes, but fails if requests also arrive twice, or after their Call returned",
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct Design {
 }
 
 impl Design {
-    pub fn new(
+    pub(crate) fn new(
         declared: Option<&'static [Freedom]>,
         servers: usize,
         is_pre_vote_configured: bool,
@@ -47,15 +47,15 @@ impl Design {
         }
     }
 
-    pub fn is_of_lab(&self) -> bool {
+    pub(crate) fn is_of_lab(&self) -> bool {
         self.declared.is_none()
     }
 
-    pub fn allows(&self, freedom: Freedom) -> bool {
+    pub(crate) fn allows(&self, freedom: Freedom) -> bool {
         self.declared.is_some_and(|declared| declared.contains(&freedom))
     }
 
-    pub fn has_used(&self, freedom: Freedom) -> bool {
+    pub(crate) fn has_used(&self, freedom: Freedom) -> bool {
         match freedom {
             Freedom::NoOp => self.has_no_op.get(),
             Freedom::PreVote => self.has_pre_vote.get(),
@@ -63,12 +63,12 @@ impl Design {
         }
     }
 
-    pub fn before_proposal(&self, leader: usize, term: Term) {
+    pub(crate) fn before_proposal(&self, leader: usize, term: Term) {
         self.proposed_in[leader].set(term);
     }
 
     /// Adds the freedoms that the Raft has used without permission to the facts of a failure.
-    pub fn add_causes(&self, facts: &mut String) {
+    pub(crate) fn add_causes(&self, facts: &mut String) {
         for &(freedom, cause) in &[(Freedom::PreVote, PRE_VOTE), (Freedom::NoOp, NO_OP)] {
             if self.has_used(freedom) && self.is_of_lab() && !self.is_opaque {
                 *facts = format!("{facts}. Likely cause: {cause}. {ANY_RAFT}");

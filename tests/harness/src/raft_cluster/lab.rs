@@ -48,38 +48,37 @@ impl RaftLab {
         self.rng(|rng| (0..length).map(|_| rng.below(256) as u8).collect())
     }
 
-    /// Returns whether the Raft declares a freedom, and the run isn't graded. Added in version
-    /// 0.7.0.
+    /// Returns whether the Raft declares a freedom, and the run isn't graded.
     pub fn allows(&self, freedom: Freedom) -> bool {
         self.cluster().design.allows(freedom)
     }
 
     /// Returns whether a server has used a freedom so far, allowed or not. Notices only
-    /// [`Freedom::NoOp`] and [`Freedom::PreVote`]. Added in version 0.7.0.
+    /// [`Freedom::NoOp`] and [`Freedom::PreVote`].
     pub fn has_used(&self, freedom: Freedom) -> bool {
         self.cluster().design.has_used(freedom)
     }
 
     /// Returns whether a Raft from [outside the lab](Self::is_of_lab) has [used](Self::has_used) a
-    /// freedom. Added in version 0.7.0.
+    /// freedom.
     pub fn adapts_to(&self, freedom: Freedom) -> bool {
         !self.is_of_lab() && self.has_used(freedom)
     }
 
     /// Returns whether the Raft must follow the rules and limits of lab 2. In a graded run, each
-    /// Raft must. Added in version 0.8.0.
+    /// Raft must.
     pub fn is_of_lab(&self) -> bool {
         self.cluster().design.is_of_lab()
     }
 
     /// Returns whether the last entry in a server's status is only a guess, as for a Raft in Go. It
-    /// may then steer a script, but not fail a run. Added in version 0.8.0.
+    /// may then steer a script, but not fail a run.
     pub fn is_opaque(&self) -> bool {
         self.cluster().design.is_opaque
     }
 
     /// Returns the outcome of a check that only a solution of lab 2 must pass. If another Raft fails
-    /// it, the script goes on, and the run is skipped for this reason. Added in version 0.8.0.
+    /// it, the script goes on, and the run is skipped for this reason.
     pub fn demand_of_lab(&self, reason: Skipped, outcome: Outcome) -> Outcome {
         if outcome.is_ok() || self.is_of_lab() {
             return outcome;
@@ -89,7 +88,7 @@ impl RaftLab {
     }
 
     /// Returns the property for a script that can't set up its situation. That is a failure only
-    /// for a solution of lab 2, whose reactions the script knows. Added in version 0.8.0.
+    /// for a solution of lab 2, whose reactions the script knows.
     pub fn or_unreached(&self, property: NoProgress) -> &'static str {
         if self.is_of_lab() { property.name() } else { Skipped::NotReached.name() }
     }

@@ -4,8 +4,7 @@ use std::any::type_name;
 use std::ops::{Deref, DerefMut};
 
 /// Wraps a type without `Clone`, so that a struct with such a field can derive `Clone` and
-/// implement [`Consensus`](raft::Consensus). Scenarios and fuzzing never clone a Raft. Added in
-/// version 0.8.0.
+/// implement [`Consensus`](raft::Consensus). Scenarios and fuzzing never clone a Raft.
 ///
 /// ```
 /// use harness::raft_cluster::NeverCloned;

@@ -31,7 +31,7 @@ struct Place {
 
 /// A service whose calls of [`apply`](Service::apply) are watched.
 #[derive(Clone)]
-pub struct Watched<S> {
+pub(crate) struct Watched<S> {
     service: S,
     /// `None` while the history is checked, which needs no server.
     server: Option<NodeId>,
@@ -42,7 +42,7 @@ pub struct Watched<S> {
 
 impl<S: Service + 'static> Watched<S> {
     /// Starts to watch a service.
-    pub fn new(service: S) -> Self {
+    pub(crate) fn new(service: S) -> Self {
         let start = Place { progress: 0, seed: 0, event: (0, SimTime::ZERO), applying: None };
         let place = Arc::new(Mutex::new(start));
         let (stop, stopped) = mpsc::channel();
@@ -65,12 +65,12 @@ impl<S: Service + 'static> Watched<S> {
     }
 
     /// Returns a copy for a server.
-    pub fn at(&self, server: NodeId) -> Self {
+    pub(crate) fn at(&self, server: NodeId) -> Self {
         Self { server: Some(server), ..self.clone() }
     }
 
     /// Notes how far the test has got.
-    pub fn note_event(&self, seed: u64, event: u64, at: SimTime) {
+    pub(crate) fn note_event(&self, seed: u64, event: u64, at: SimTime) {
         let mut place = lock(&self.place);
         place.progress += 1;
         (place.seed, place.event, place.applying) = (seed, (event, at), None);

@@ -43,7 +43,6 @@ impl ShardLab {
     }
 
     /// Returns whether the solution is in Go, so that only the course's rules apply.
-    /// Added in version 0.8.0.
     pub fn is_opaque(&self) -> bool {
         self.cluster().nodes.foreign.is_some()
     }

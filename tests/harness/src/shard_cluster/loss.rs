@@ -193,7 +193,7 @@ impl Substitution {
     }
 
     /// Hides the substitution from the script, if the node is a clerk of the store.
-    pub fn wrap(self: &Rc<Self>, node: Node) -> Node {
+    pub(crate) fn wrap(self: &Rc<Self>, node: Node) -> Node {
         let Node::KvClerk(clerk) = node else { return node };
         Node::KvClerk(Box::new(TwinClerk { clerk, substitution: Rc::clone(self), reply: None }))
     }

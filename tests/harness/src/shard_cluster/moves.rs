@@ -18,7 +18,7 @@ const LONG: Duration = Duration::from_secs(3);
 const SHARDS_NOTE: &str = "shards";
 
 /// The note at the beginning of a move that is stuck. The viewer opens there.
-pub const STUCK_NOTE: &str = "stuck from here";
+pub(crate) const STUCK_NOTE: &str = "stuck from here";
 
 const VERBS: [(Phase, &str); 4] = [
     (Phase::Serving, "serves"),
@@ -64,7 +64,7 @@ impl Change {
 
 /// The changes of all groups, in order.
 #[derive(Default)]
-pub struct Moves {
+pub(crate) struct Moves {
     changes: Vec<Change>,
     /// The first thing that the groups have shown, and that the reference never does.
     pub first_finding: Option<Failure>,
@@ -72,7 +72,7 @@ pub struct Moves {
 
 impl Moves {
     /// Notes the status of the server that has just made a step.
-    pub fn record(&mut self, world: &World<Node>, node: NodeId, status: GroupStatus<'_>) {
+    pub(crate) fn record(&mut self, world: &World<Node>, node: NodeId, status: GroupStatus<'_>) {
         let is_news = self.latest(status.gid).is_none_or(|Change { status: old, .. }| {
             let differs = old.config.num != status.config.num || old.phases != status.phases;
             status.applied > old.applied && differs
@@ -93,7 +93,7 @@ impl Moves {
     }
 
     /// Adds the changes to the trace of a run. After a timeout, also says what each group awaits.
-    pub fn add_to(&self, report: &mut Report, gids: &[Gid], now: SimTime) {
+    pub(crate) fn add_to(&self, report: &mut Report, gids: &[Gid], now: SimTime) {
         for change in &self.changes {
             add_note(&mut report.trace, change.note(SHARDS_NOTE, change.text()));
         }

@@ -74,7 +74,7 @@ impl StepObserver for ShardMonitor {
 }
 
 impl ShardMonitor {
-    pub fn new(is_of_reference: bool) -> Self {
+    pub(crate) fn new(is_of_reference: bool) -> Self {
         Self { is_of_reference, ..Self::default() }
     }
 

@@ -98,13 +98,13 @@ pub(super) struct CrashOfAll {
 }
 
 impl CrashOfAll {
-    pub fn new(servers: impl Iterator<Item = NodeId>) -> Self {
+    pub(crate) fn new(servers: impl Iterator<Item = NodeId>) -> Self {
         Self { servers: servers.map(|id| (id, None)).collect(), unchecked_steps: usize::MAX }
     }
 
     /// Checks the cluster after a step of the server with the number `server`. Unless `always`,
     /// leaves out more steps the longer the log is.
-    pub fn after(
+    pub(crate) fn after(
         &mut self,
         world: &World<Node>,
         server: usize,

@@ -18,7 +18,7 @@ pub(super) struct Printed {
 }
 
 impl Printed {
-    pub fn new(trace: &Trace) -> Self {
+    pub(crate) fn new(trace: &Trace) -> Self {
         let source = if trace.is_on() { SOURCE.get().copied() } else { None };
         let printed = Self { source, notes: Vec::new() };
         printed.discard();
@@ -26,14 +26,14 @@ impl Printed {
     }
 
     /// Keeps what the latest step has printed.
-    pub fn keep(&mut self, world: &World<impl Process>) {
+    pub(crate) fn keep(&mut self, world: &World<impl Process>) {
         if self.source.is_some() {
             let mut notes = self.new_notes(world);
             self.notes.append(&mut notes);
         }
     }
 
-    pub fn discard(&self) {
+    pub(crate) fn discard(&self) {
         if let Some(source) = self.source {
             source();
         }
@@ -54,7 +54,7 @@ impl Printed {
     }
 
     /// Returns the trace with the notes. Includes those of a step that has panicked.
-    pub fn merge(&self, world: &World<impl Process>) -> Vec<Record> {
+    pub(crate) fn merge(&self, world: &World<impl Process>) -> Vec<Record> {
         let mut notes = self.notes.iter().cloned().chain(self.new_notes(world)).peekable();
         let mut merged = Vec::new();
         for record in world.trace().records() {

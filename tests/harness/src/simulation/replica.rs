@@ -35,7 +35,7 @@ pub trait Replica {
         None
     }
 
-    /// Returns the `Debug` text of the Raft, for the command `play`. Added in version 0.6.0.
+    /// Returns the `Debug` text of the Raft, for the command `play`.
     fn debug_text(&self) -> Option<String> {
         None
     }

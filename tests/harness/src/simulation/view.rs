@@ -10,7 +10,7 @@ use labrpc::{Disk, NodeId, Persister};
 use raft::{Status, View};
 
 /// Fails if a server hides the state of its Raft.
-pub fn require_view(id: NodeId, replica: Option<&dyn Replica>) -> Outcome {
+pub(crate) fn require_view(id: NodeId, replica: Option<&dyn Replica>) -> Outcome {
     let missing = match replica {
         None => "`LabServer::replica`",
         Some(replica) if replica.view().is_none() => "`Consensus::view`",
@@ -23,7 +23,7 @@ pub fn require_view(id: NodeId, replica: Option<&dyn Replica>) -> Outcome {
 }
 
 /// Compares the state that a server shows with its status and its disk.
-pub fn check_view(id: NodeId, status: Status, view: &dyn View, disk: &Disk) -> Outcome {
+pub(crate) fn check_view(id: NodeId, status: Status, view: &dyn View, disk: &Disk) -> Outcome {
     let (log, last_included) = (view.log(), view.last_included());
     let last = status.last;
     ensure!(

@@ -128,14 +128,14 @@ pub(crate) struct Shared {
 
 impl Shared {
     /// Gives a server a call for its next step, and returns the number of the call.
-    pub fn enqueue(&mut self, server: NodeId, call: ScriptCall) -> u64 {
+    pub(crate) fn enqueue(&mut self, server: NodeId, call: ScriptCall) -> u64 {
         self.last_call += 1;
         self.script_calls.push((server, self.last_call, call));
         self.last_call
     }
 
     /// Takes back a call that hasn't begun.
-    pub fn cancel(&mut self, call: u64) {
+    pub(crate) fn cancel(&mut self, call: u64) {
         self.script_calls.retain(|it| it.1 != call);
     }
 

@@ -12,7 +12,7 @@ use std::{env, io};
 const LABS: [&str; 8] = ["once", "versions", "lab2", "lab3", "rsm", "lab4a", "lab4b", "moves"];
 
 /// Returns a line for each broken rule, if cargo has started this program in a lab.
-pub fn broken_rules(console: &mut Console<'_>) -> Vec<String> {
+pub(crate) fn broken_rules(console: &mut Console<'_>) -> Vec<String> {
     let variables = ["CARGO", "CARGO_MANIFEST_DIR", "CARGO_PKG_NAME"].map(env::var_os);
     let [Some(cargo), Some(folder), Some(package)] = variables else { return Vec::new() };
     if !LABS.iter().any(|lab| package == *lab) {

@@ -11,7 +11,7 @@ use std::ops::Range;
 /// The options that select seeds. At most one can be given. Without any, each command runs a default number of seeds.
 #[derive(Debug, Args)]
 #[group(id = "which_seeds", multiple = false)]
-pub struct SeedOptions {
+pub(crate) struct SeedOptions {
     /// Run the seeds 0 to N-1 [default: 10 seeds for `run`, 20 for `determinism`, 500 for `fuzz`]
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     seeds: Option<u64>,
@@ -25,7 +25,7 @@ pub struct SeedOptions {
 
 impl SeedOptions {
     /// Returns the seeds to run. If no option is given, these are the seeds 0 to `default` - 1.
-    pub fn range(&self, default: u64) -> Range<u64> {
+    pub(crate) fn range(&self, default: u64) -> Range<u64> {
         match (&self.seed_range, self.seed) {
             (Some(range), _) => range.clone(),
             (None, Some(seed)) => seed..seed + 1,
@@ -34,14 +34,14 @@ impl SeedOptions {
     }
 
     /// Whether none of the options is given, so that the default applies.
-    pub fn is_default(&self) -> bool {
+    pub(crate) fn is_default(&self) -> bool {
         self.seeds.is_none() && self.seed.is_none() && self.seed_range.is_none()
     }
 }
 
 /// The options that change how scenarios are run.
 #[derive(Debug, Args)]
-pub struct RunMode {
+pub(crate) struct RunMode {
     /// Check what the grader checks: each seed runs twice, and both runs must be equal; servers must
     /// show the state of their Raft (`Consensus::view`); other optional methods are ignored. `run`
     /// also prints the points
@@ -53,13 +53,13 @@ pub struct RunMode {
 
 impl RunMode {
     /// Returns the catalogue with these options applied.
-    pub fn apply(&self, catalogue: &Catalogue) -> Catalogue {
+    pub(crate) fn apply(&self, catalogue: &Catalogue) -> Catalogue {
         let catalogue = self.reads.apply(catalogue);
         if self.graded { catalogue.graded() } else { catalogue }
     }
 
     /// Returns the name of an option that differs from its default, if there is one.
-    pub fn changed(&self) -> Option<&'static str> {
+    pub(crate) fn changed(&self) -> Option<&'static str> {
         let is_log = self.reads.reads == ReadChoice::Log;
         if self.graded { Some("--graded") } else { (!is_log).then_some("--reads") }
     }
@@ -67,7 +67,7 @@ impl RunMode {
 
 /// The option `--reads`: how servers answer reads.
 #[derive(Debug, Args)]
-pub struct ReadMode {
+pub(crate) struct ReadMode {
     /// How the reference servers of labs 3 and 4 answer reads: with a log entry, or by `ReadIndex`, which
     /// needs no log entry
     #[arg(long, value_name = "HOW", value_enum, default_value_t = ReadChoice::Log)]
@@ -83,7 +83,7 @@ enum ReadChoice {
 
 impl ReadMode {
     /// Returns the value of the option.
-    pub fn reads(&self) -> Reads {
+    pub(crate) fn reads(&self) -> Reads {
         match self.reads {
             ReadChoice::Log => Reads::Log,
             ReadChoice::Index => Reads::Index,
@@ -91,14 +91,14 @@ impl ReadMode {
     }
 
     /// Returns a copy of the catalogue whose servers answer reads as the option says.
-    pub fn apply(&self, catalogue: &Catalogue) -> Catalogue {
+    pub(crate) fn apply(&self, catalogue: &Catalogue) -> Catalogue {
         catalogue.clone().with_reads(self.reads())
     }
 }
 
 /// The option `--year`: the numbering of labs and parts.
 #[derive(Debug, Args)]
-pub struct Numbering {
+pub(crate) struct Numbering {
     /// Read parts, labs and Go tests as in the course of this year [default: the numbers 2A to 4B]
     ///
     /// Until 2023, Raft is lab 2, the key/value service lab 3, and sharding lab 4. Since 2024, they
@@ -110,7 +110,7 @@ pub struct Numbering {
 
 impl Numbering {
     /// Returns the catalogue with this numbering. Fails if it has no lab of the year.
-    pub fn apply(&self, catalogue: Catalogue) -> Result<Catalogue, Stop> {
+    pub(crate) fn apply(&self, catalogue: Catalogue) -> Result<Catalogue, Stop> {
         if let Some(year) = self.year
             && catalogue.cases().iter().all(|case| part_in_year(&case.scenario, year).is_none())
         {
@@ -121,7 +121,7 @@ impl Numbering {
 }
 
 /// Returns the scenarios that match `patterns`, and prints a note for each Go test that matches several scenarios.
-pub fn choose<'a>(
+pub(crate) fn choose<'a>(
     catalogue: &'a Catalogue,
     patterns: &[String],
     console: &mut Console<'_>,
@@ -134,6 +134,6 @@ pub fn choose<'a>(
 }
 
 /// Returns the error for a pattern that matches nothing.
-pub fn no_match(catalogue: &Catalogue, unknown: &Unknown) -> Stop {
+pub(crate) fn no_match(catalogue: &Catalogue, unknown: &Unknown) -> Stop {
     bad(explain_other_year(catalogue, &unknown.pattern).unwrap_or_else(|| unknown.to_string()))
 }

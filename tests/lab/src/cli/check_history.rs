@@ -24,7 +24,7 @@ const HISTORY: &str = r#"File with the history, one operation per line as a JSON
 unit. If the operation never returned, "return" is `null`."#;
 
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// File with the history, one operation per line as a JSON object; `-` reads standard input
     #[arg(long_help = HISTORY)]
     file: PathBuf,
@@ -108,7 +108,7 @@ struct UndecidedObject<'a> {
     operations: usize,
 }
 
-pub fn check_history(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, Stop> {
+pub(crate) fn check_history(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, Stop> {
     let history = read(&arguments.file)?;
     let report = check(&history, arguments.limit);
     let violation = match &report.verdict {

@@ -24,7 +24,7 @@ use std::sync::Arc;
 const ATTEMPTS: usize = 5;
 
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Scenarios, as for the command `run`, or random cases: `fuzz/raft` and so on for a system of the
     /// command `fuzz`, or `fuzz` for all of them [default: everything]
     #[arg(value_name = "SCENARIO")]
@@ -39,7 +39,7 @@ pub struct Arguments {
     reads: ReadMode,
 }
 
-pub fn determinism(
+pub(crate) fn determinism(
     catalogue: &Catalogue,
     arguments: &Arguments,
     console: &mut Console<'_>,

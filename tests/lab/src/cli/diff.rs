@@ -16,14 +16,14 @@ const BEFORE: usize = 5;
 const LINE: usize = 1_000;
 
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// A trace that `replay --trace` or `replay --json-trace` wrote
     a: PathBuf,
     /// The trace to compare A with, as text or JSON
     b: PathBuf,
 }
 
-pub fn diff(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, Stop> {
+pub(crate) fn diff(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, Stop> {
     let Arguments { a, b } = arguments;
     let (left, right) = (read(a)?, read(b)?);
     // If the formats differ, both are compared as text.
@@ -61,7 +61,7 @@ fn lines(trace: &str, as_text: bool) -> impl Iterator<Item = String> {
 
 /// Describes the first difference between two traces, with the lines before it. Returns `None` if the traces are equal.
 /// `what` is the word for a line in the description, such as `record`.
-pub fn difference(
+pub(crate) fn difference(
     left: impl Iterator<Item = String>,
     right: impl Iterator<Item = String>,
     what: &str,

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// How many records from the end of the trace are shown with a failure.
-pub const LAST_RECORDS: usize = 12;
+pub(crate) const LAST_RECORDS: usize = 12;
 
 /// How many records are kept to find these: a run can go on long after a wrong reply.
 const KEPT_RECORDS: usize = 100_000;
@@ -21,7 +21,7 @@ const LINE: usize = 240;
 
 /// Describes the failures of a scenario: the failing seeds for each violated property, and the first failure in detail.
 /// `runs` must be in the order of their seeds. Returns `None` if all runs passed.
-pub fn failures(catalogue: &Catalogue, case: &Case, runs: &[Report]) -> Option<String> {
+pub(crate) fn failures(catalogue: &Catalogue, case: &Case, runs: &[Report]) -> Option<String> {
     let failed = || runs.iter().filter_map(|run| Some((run, run.outcome.as_ref().err()?)));
     let (first, why) = failed().next()?;
     if why.property == NOT_WRITTEN {
@@ -47,7 +47,7 @@ pub fn failures(catalogue: &Catalogue, case: &Case, runs: &[Report]) -> Option<S
 
 /// Returns a line for each reason for which runs of a scenario were skipped, with their seeds.
 /// Also says so if an adversary has decided fewer runs than it had planned.
-pub fn skips(case: &Case, runs: &[Report]) -> String {
+pub(crate) fn skips(case: &Case, runs: &[Report]) -> String {
     let mut by_reason: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for run in runs {
         if let Some(reason) = run.skipped() {
@@ -67,12 +67,12 @@ pub fn skips(case: &Case, runs: &[Report]) -> String {
 }
 
 /// Returns how many runs an adversary has decided in its passing seeds, and how many it had planned.
-pub fn decided_of(runs: &[Report]) -> (u64, u64) {
+pub(crate) fn decided_of(runs: &[Report]) -> (u64, u64) {
     runs.iter().filter_map(decided_runs).fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
 }
 
 /// Returns `passed`, or `failed` and the reason.
-pub fn ending(outcome: &Outcome) -> String {
+pub(crate) fn ending(outcome: &Outcome) -> String {
     match outcome {
         Ok(()) => "passed".to_string(),
         Err(why) => format!("failed: {why}"),
@@ -125,12 +125,12 @@ fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Failure) -> S
 }
 
 /// Formats the reason of a failure, which may have several lines.
-pub fn reason(failure: &Failure) -> String {
+pub(crate) fn reason(failure: &Failure) -> String {
     format!("  reason:    {}\n", failure.to_string().replace('\n', "\n             "))
 }
 
 /// Formats the calls that led to a panic, if they are known.
-pub fn backtrace(calls: &[String]) -> String {
+pub(crate) fn backtrace(calls: &[String]) -> String {
     if calls.is_empty() {
         return String::new();
     }
@@ -138,7 +138,7 @@ pub fn backtrace(calls: &[String]) -> String {
 }
 
 /// Formats the end of a trace, without what has happened after the failure.
-pub fn last_records(whole: &[Record], failure: &Failure) -> String {
+pub(crate) fn last_records(whole: &[Record], failure: &Failure) -> String {
     let end = whole.partition_point(|record| record.number <= failure.event);
     let trace = if end == 0 || failure.event == 0 { whole } else { &whole[..end] };
     let rest = if whole.last().map(|it| it.at) > trace.last().map(|it| it.at) {

@@ -19,18 +19,18 @@ failure can be replayed exactly.
 
 To test a Raft in another language, name its command: golab --program 'python3 raft.py' run";
 
-pub fn is_foreign(catalogue: &Catalogue) -> bool {
+pub(crate) fn is_foreign(catalogue: &Catalogue) -> bool {
     foreign_compiler(catalogue).is_some()
 }
 
 /// Compiles the solutions that these cases test.
-pub fn compile(catalogue: &Catalogue, cases: &[&Case]) -> Result<(), Stop> {
+pub(crate) fn compile(catalogue: &Catalogue, cases: &[&Case]) -> Result<(), Stop> {
     let Some(compile) = foreign_compiler(catalogue) else { return Ok(()) };
     cases.iter().try_for_each(|case| compile(case)).map_err(bad)
 }
 
 /// Hides or rewords all that doesn't apply.
-pub fn adapt_grammar(grammar: Command) -> Command {
+pub(crate) fn adapt_grammar(grammar: Command) -> Command {
     let summary = ABOUT.lines().next().unwrap_or_default();
     let grammar = grammar.name("golab").about(summary).long_about(ABOUT).mut_args(adapt_argument);
     grammar.mut_subcommands(|command| {
@@ -65,7 +65,7 @@ fn adapt_argument(argument: Arg) -> Arg {
 }
 
 /// Refuses the commands and options that [`adapt_grammar`] hides.
-pub fn check_words(words: &[OsString]) -> Result<(), Stop> {
+pub(crate) fn check_words(words: &[OsString]) -> Result<(), Stop> {
     for (at, word) in words.iter().enumerate() {
         let word = word.to_string_lossy();
         let name = word.split('=').next().unwrap_or_default();

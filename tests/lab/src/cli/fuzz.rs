@@ -4,7 +4,7 @@ mod campaign;
 mod report;
 mod shard;
 
-pub use report::merge;
+pub(crate) use report::merge;
 
 use super::arguments::SeedOptions;
 use super::text::{count, parse_seconds, stretch, thousands};
@@ -31,7 +31,7 @@ const DEFAULT_SEEDS: u64 = 500;
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// What to test: raft, kv, shardmaster, shardkv, server, groups, members, once, versions, lock, rsm, replicas or moves; all if
     /// omitted
     #[arg(value_name = "SYSTEM")]
@@ -63,7 +63,7 @@ pub struct Arguments {
 }
 
 #[derive(Debug, Args)]
-pub struct MergeArguments {
+pub(crate) struct MergeArguments {
     /// The files that `fuzz --shard I/N --json FILE` wrote, one for each part
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
@@ -72,7 +72,7 @@ pub struct MergeArguments {
     json: Option<PathBuf>,
 }
 
-pub fn fuzz(
+pub(crate) fn fuzz(
     catalogue: &Catalogue,
     arguments: &Arguments,
     console: &mut Console<'_>,

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::{env, fmt, fs};
 
 /// The points of each part, in the order of the runs.
-pub struct Grade {
+pub(crate) struct Grade {
     parts: Vec<Part>,
     cap: Cap,
     /// The first violation of safety: its property, scenario and seed.
@@ -73,7 +73,7 @@ struct Part {
 
 impl Grade {
     /// Creates a grade without results. The lab of a student gets the cap of its hand-out.
-    pub fn new(is_of_student: bool) -> Self {
+    pub(crate) fn new(is_of_student: bool) -> Self {
         let of_cargo = env::var_os("CARGO_MANIFEST_DIR").map(|folder| Ok(folder.into()));
         let cap = match of_cargo.unwrap_or_else(env::current_dir) {
             Ok(folder) if is_of_student => Cap::around(&folder),
@@ -89,7 +89,7 @@ impl Grade {
     }
 
     /// Adds the result of a scenario, unless it has no points.
-    pub fn add(&mut self, case: &Case, runs: &[Report]) {
+    pub(crate) fn add(&mut self, case: &Case, runs: &[Report]) {
         let Some(points) = points::of(case.name()) else { return };
         self.notes.extend(limits::of_time(case, runs));
         let (decided, planned) = explain::decided_of(runs);

@@ -9,7 +9,7 @@ use std::fs;
 const NEAR: f64 = 0.4;
 
 /// Returns a warning if one of a scenario's graded runs has taken much time.
-pub fn of_time(case: &Case, runs: &[Report]) -> Option<String> {
+pub(crate) fn of_time(case: &Case, runs: &[Report]) -> Option<String> {
     let is_adversary = is_adversary(case.name());
     let limit = (GRADER_CPU * if is_adversary { ADVERSARY_FACTOR } else { 1 }).as_secs_f64();
     // A report has the time of both runs of its seed, except that an adversary passes with one.
@@ -29,7 +29,7 @@ pub fn of_time(case: &Case, runs: &[Report]) -> Option<String> {
 }
 
 /// Returns a warning if this process has needed much memory. Only Linux tells that.
-pub fn of_memory(jobs: usize) -> Option<String> {
+pub(crate) fn of_memory(jobs: usize) -> Option<String> {
     of_memory_in(&fs::read_to_string("/proc/self/status").ok()?, jobs)
 }
 

@@ -12,7 +12,7 @@ use serde::Serialize;
 use std::fmt::Write;
 
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// What to list: a part, a lab, a crate, a scenario or a Go test; all scenarios if omitted
     #[arg(value_name = "SCENARIO")]
     patterns: Vec<String>,
@@ -38,7 +38,7 @@ struct ScenarioObject<'a> {
     config: serde_json::Value,
 }
 
-pub fn list(
+pub(crate) fn list(
     catalogue: &Catalogue,
     arguments: &Arguments,
     console: &mut Console<'_>,

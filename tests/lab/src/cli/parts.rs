@@ -9,7 +9,7 @@ use std::fmt;
 const COLUMNS: usize = 80;
 
 /// The results of each part.
-pub struct PartTable {
+pub(crate) struct PartTable {
     year: Option<u16>,
     rows: Vec<Row>,
 }
@@ -25,12 +25,12 @@ struct Row {
 
 impl PartTable {
     /// Creates an empty table. With a year, the parts have that year's numbers.
-    pub fn new(year: Option<u16>) -> Self {
+    pub(crate) fn new(year: Option<u16>) -> Self {
         Self { year, rows: Vec::new() }
     }
 
     /// Adds the runs of a scenario.
-    pub fn add(&mut self, case: &Case, runs: u64, failed: u64) {
+    pub(crate) fn add(&mut self, case: &Case, runs: u64, failed: u64) {
         let scenario = &case.scenario;
         let part = self.year.and_then(|it| part_in_year(scenario, it)).unwrap_or(scenario.part);
         let part = if is_numbered(part) { part.to_uppercase() } else { part.to_string() };
@@ -47,7 +47,7 @@ impl PartTable {
         row.failed += failed;
     }
 
-    pub fn has_several_parts(&self) -> bool {
+    pub(crate) fn has_several_parts(&self) -> bool {
         self.rows.len() > 1
     }
 }

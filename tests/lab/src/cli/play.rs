@@ -22,7 +22,7 @@ use scenarios::fuzz::{FuzzTarget, System};
 const SCENARIOS: [&str; 3] = ["stale_snapshot_2x", "deposed_leader_2x", "any_order_2x"];
 
 /// Returns [`Catalogue::of_raft`] for a Raft. If the Raft implements `Debug`, the command `play`
-/// also shows that text. Added in version 0.6.0.
+/// also shows that text.
 ///
 /// ```no_run
 /// # use lab::raft::Raft as MyRaft;
@@ -56,7 +56,7 @@ macro_rules! raft_catalogue {
 
 /// The function that has got the command line.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Caller {
+pub(crate) enum Caller {
     /// `lab::main`: this program understands `play`, so it may be started again.
     Main,
     /// `main_with`: this program may be a test or another tool.
@@ -65,7 +65,7 @@ pub enum Caller {
 
 #[derive(Debug, Default, Args)]
 #[allow(clippy::struct_excessive_bools, reason = "they are flags")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Begin at the shortened failure of a scenario that chooses each step
     #[arg(requires = "seed")]
     scenario: Option<String>,
@@ -105,14 +105,14 @@ impl Arguments {
 }
 
 /// Returns the Raft that a catalogue tests, if it tests one.
-pub fn raft_of(catalogue: &Catalogue) -> Option<RaftImpl> {
+pub(crate) fn raft_of(catalogue: &Catalogue) -> Option<RaftImpl> {
     match catalogue.fuzz_target(System::Raft) {
         Some(FuzzTarget::Raft(raft)) => Some(raft),
         _ => None,
     }
 }
 
-pub fn play(
+pub(crate) fn play(
     catalogue: &Catalogue,
     arguments: &Arguments,
     caller: Caller,
@@ -139,7 +139,7 @@ pub fn play(
 }
 
 /// Prints the shortened failure of a run, if its scenario chooses each step.
-pub fn shorten(
+pub(crate) fn shorten(
     catalogue: &Catalogue,
     report: &Report,
     caller: Caller,

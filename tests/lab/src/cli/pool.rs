@@ -10,13 +10,13 @@ use std::ops::{ControlFlow, Range};
 
 /// The order in which the seeds of a scenario are run. The results are always in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub(crate) enum Order {
     Ascending,
     Descending,
 }
 
 /// What to run, and on how many threads.
-pub struct Plan<'a> {
+pub(crate) struct Plan<'a> {
     pub cases: &'a [&'a Case],
     pub seeds: Range<u64>,
     pub jobs: usize,
@@ -24,19 +24,19 @@ pub struct Plan<'a> {
 }
 
 impl Plan<'_> {
-    pub fn seeds_per_case(&self) -> u64 {
+    pub(crate) fn seeds_per_case(&self) -> u64 {
         self.seeds.end - self.seeds.start
     }
 
     /// Returns the number of runs.
-    pub fn runs(&self) -> u64 {
+    pub(crate) fn runs(&self) -> u64 {
         self.seeds_per_case().saturating_mul(self.cases.len() as u64)
     }
 
     /// Runs all seeds of all cases. Calls `finished` with the runs of each case, in order. If `finished` fails, no more
     /// cases are run. It gets no runs after one in an endless loop, which keeps a core busy until the program ends, and
     /// with `fail_fast` none after the first failure. So the result doesn't depend on the number of threads.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         fail_fast: bool,
         progress: &Progress,
@@ -113,13 +113,13 @@ impl OpenCase {
 }
 
 /// A progress bar that counts runs and failures.
-pub struct Progress {
+pub(crate) struct Progress {
     bar: ProgressBar,
     failed: Cell<usize>,
 }
 
 impl Progress {
-    pub fn new(runs: u64, visible: bool) -> Self {
+    pub(crate) fn new(runs: u64, visible: bool) -> Self {
         let template =
             "{elapsed:>4} [{bar:30}] {human_pos} of {human_len} runs{prefix}, {eta} left; {msg}";
         Self { bar: bar(Some(runs), template, visible), failed: Cell::new(0) }

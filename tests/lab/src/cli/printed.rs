@@ -15,12 +15,12 @@ const MAX_BYTES: u64 = 64 << 10;
 static FILE: OnceLock<File> = OnceLock::new();
 
 /// Catches the standard output until it is dropped.
-pub struct Capture {
+pub(crate) struct Capture {
     original: OwnedFd,
 }
 
 impl Capture {
-    pub fn start() -> io::Result<Self> {
+    pub(crate) fn start() -> io::Result<Self> {
         let path = env::temp_dir().join(format!("lab-printed-{}", process::id()));
         let file = File::options().read(true).append(true).create_new(true).open(&path)?;
         fs::remove_file(path)?;

@@ -33,7 +33,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// A scenario, a Go test, a file that `fuzz` wrote, or the data folder of servers that ran with --record
     #[arg(value_name = "SCENARIO")]
     name: String,
@@ -77,7 +77,7 @@ pub struct Arguments {
     numbering: Numbering,
 }
 
-pub fn replay(
+pub(crate) fn replay(
     catalogue: &Catalogue,
     arguments: &Arguments,
     caller: play::Caller,

@@ -54,7 +54,7 @@ impl<'a> RunObject<'a> {
 }
 
 /// Writes the results to a temporary file, which gets its final name when it is complete.
-pub struct ResultsFile {
+pub(crate) struct ResultsFile {
     /// The path on the command line.
     name: PathBuf,
     out: BufWriter<File>,
@@ -68,7 +68,7 @@ impl ResultsFile {
     ///
     /// # Errors
     /// If it can't be written.
-    pub fn create(name: &Path) -> Result<Self, Stop> {
+    pub(crate) fn create(name: &Path) -> Result<Self, Stop> {
         Self::open(name).map_err(|error| cannot_write(name, &error))
     }
 
@@ -87,7 +87,7 @@ impl ResultsFile {
     }
 
     /// Appends the runs of a case.
-    pub fn add(&mut self, case: &Case, runs: &[Report]) -> Result<(), Stop> {
+    pub(crate) fn add(&mut self, case: &Case, runs: &[Report]) -> Result<(), Stop> {
         let mut add = || {
             for run in runs {
                 let separator: &[u8] = if self.is_first { b"\n" } else { b",\n" };
@@ -101,7 +101,7 @@ impl ResultsFile {
     }
 
     /// Completes the file, and moves it to its final path.
-    pub fn finish(mut self) -> Result<(), Stop> {
+    pub(crate) fn finish(mut self) -> Result<(), Stop> {
         let mut finish = || {
             self.out.write_all(b"\n]\n")?;
             self.out.flush()?;
@@ -124,7 +124,7 @@ impl Drop for ResultsFile {
 
 /// Returns a temporary path beside a file, and the path that it must be renamed to. Returns `None` for a device or a pipe,
 /// which can't be replaced.
-pub fn replacement(name: &Path) -> io::Result<Option<(PathBuf, PathBuf)>> {
+pub(crate) fn replacement(name: &Path) -> io::Result<Option<(PathBuf, PathBuf)>> {
     let target = match fs::metadata(name) {
         Ok(there) if there.is_dir() => return Err(io::ErrorKind::IsADirectory.into()),
         Ok(there) if !there.is_file() => return Ok(None),

@@ -22,7 +22,7 @@ use std::time::Duration;
 type Stopwatch = std::time::Instant;
 
 /// Explains the table, as part of the help text.
-pub const COLUMNS: &str = "\
+pub(crate) const COLUMNS: &str = "\
 Columns of the table (averages per seed):
   servers   servers in each cluster
   sim s     simulated seconds
@@ -34,7 +34,7 @@ Columns of the table (averages per seed):
   CPU ms    CPU time in milliseconds";
 
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// What to run: a part (2a), a lab (2), a crate (raft, kvraft, shardmaster, shardkv, kvsrv), a
     /// scenario (`figure_8_2c`) or the name of a Go test; all scenarios if omitted
     #[arg(value_name = "SCENARIO")]
@@ -55,7 +55,7 @@ pub struct Arguments {
     mode: RunMode,
 }
 
-pub fn run(
+pub(crate) fn run(
     catalogue: &Catalogue,
     arguments: &Arguments,
     caller: Caller,

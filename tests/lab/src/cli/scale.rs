@@ -14,7 +14,7 @@ use scenarios::scale::{
 use std::time::Duration;
 
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// Numbers of groups to measure the store with; the table has a row for each number
     #[arg(
         value_name = "GROUPS",
@@ -32,7 +32,7 @@ pub struct Arguments {
     reads: ReadMode,
 }
 
-pub fn scale(
+pub(crate) fn scale(
     catalogue: &Catalogue,
     arguments: &Arguments,
     console: &mut Console<'_>,

@@ -20,7 +20,7 @@ const NOT_REPLAYED: &str = "none of these deviations has happened, so the run pr
     After a change of the code, messages have other numbers: search again";
 
 #[derive(Debug, Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// kv, shardmaster or shardkv; needed only if this program has several
     #[arg(value_name = "SYSTEM")]
     system: Option<String>,
@@ -47,7 +47,7 @@ pub struct Arguments {
     jobs: Jobs,
 }
 
-pub fn search(
+pub(crate) fn search(
     catalogue: &Catalogue,
     arguments: &Arguments,
     console: &mut Console<'_>,

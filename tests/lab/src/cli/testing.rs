@@ -148,7 +148,7 @@ macro_rules! raft_tests_2x {
 
 /// Creates a `#[test]` for each scenario of the parts 2A to 2X, for a Raft that
 /// [wasn't written for lab 2](crate::Catalogue::of_any_raft). The arguments are those of
-/// [`raft_tests!`]. Added in version 0.8.0.
+/// [`raft_tests!`].
 ///
 /// ```
 /// # use lab::raft::Raft as MyRaft;
@@ -211,7 +211,7 @@ macro_rules! master_tests {
 }
 
 /// Creates a `#[test]` for each scenario of part 4AX, which checks every rule of the master. The
-/// arguments are those of [`master_tests!`]. Added in version 0.6.0.
+/// arguments are those of [`master_tests!`].
 #[macro_export]
 macro_rules! master_tests_4ax {
     ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {

@@ -5,13 +5,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// The width of tables and lists, in characters.
-pub const WIDTH: usize = 96;
+pub(crate) const WIDTH: usize = 96;
 
 /// Parses a range such as `9..12`, whose end is excluded.
 ///
 /// # Errors
 /// If this isn't a range, or if it is empty.
-pub fn parse_range(text: &str) -> Result<Range<u64>, String> {
+pub(crate) fn parse_range(text: &str) -> Result<Range<u64>, String> {
     let parse = || {
         let (from, to) = text.split_once("..")?;
         Some(from.trim().parse::<u64>().ok()?..to.trim().parse::<u64>().ok()?)
@@ -27,7 +27,7 @@ pub fn parse_range(text: &str) -> Result<Range<u64>, String> {
 ///
 /// # Errors
 /// If this isn't a number, or if it is negative or too large.
-pub fn parse_seconds(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_seconds(text: &str) -> Result<u64, String> {
     let wrong = || "expected a number of seconds such as 1.5, or a time such as 2m".to_string();
     let units = [("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
     let with_unit = units.iter().find_map(|(unit, size)| Some((text.strip_suffix(unit)?, *size)));
@@ -38,13 +38,13 @@ pub fn parse_seconds(text: &str) -> Result<u64, String> {
 }
 
 /// Parses the number of a node, with or without the `n` before it.
-pub fn parse_node(text: &str) -> Result<usize, String> {
+pub(crate) fn parse_node(text: &str) -> Result<usize, String> {
     let number = text.strip_prefix('n').unwrap_or(text).parse::<u16>();
     number.map(usize::from).map_err(|_| "expected a node such as 1 or n1".to_string())
 }
 
 /// Formats `1234567` as `1,234,567`.
-pub fn thousands(number: u64) -> String {
+pub(crate) fn thousands(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (at, digit) in digits.chars().enumerate() {
@@ -57,13 +57,13 @@ pub fn thousands(number: u64) -> String {
 }
 
 /// Formats a number of things: `3 runs`, `1 run`.
-pub fn count(number: usize, what: &str) -> String {
+pub(crate) fn count(number: usize, what: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{} {what}{plural}", thousands(number as u64))
 }
 
 /// Formats a duration in its two largest units: `2 h 1 min`.
-pub fn stretch(duration: Duration) -> String {
+pub(crate) fn stretch(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let (days, hours, minutes) = (seconds / 86_400, seconds / 3_600 % 24, seconds / 60 % 60);
     match (days, hours, minutes) {
@@ -75,7 +75,7 @@ pub fn stretch(duration: Duration) -> String {
 }
 
 /// Formats a range of seeds: `seeds 0 to 9`, `seed 3`.
-pub fn seeds(range: &Range<u64>) -> String {
+pub(crate) fn seeds(range: &Range<u64>) -> String {
     match range.end - range.start {
         1 => format!("seed {}", range.start),
         _ => format!("seeds {} to {}", range.start, range.end - 1),
@@ -83,7 +83,7 @@ pub fn seeds(range: &Range<u64>) -> String {
 }
 
 /// Formats ascending numbers as ranges: `0-3 7 9-12`.
-pub fn ranges(numbers: impl IntoIterator<Item = u64>) -> String {
+pub(crate) fn ranges(numbers: impl IntoIterator<Item = u64>) -> String {
     let mut ranges: Vec<(u64, u64)> = Vec::new();
     for number in numbers {
         match ranges.last_mut() {
@@ -98,7 +98,7 @@ pub fn ranges(numbers: impl IntoIterator<Item = u64>) -> String {
 }
 
 /// Wraps a text into lines of at most `width` characters. All lines but the first are indented.
-pub fn wrap(text: &str, width: usize, indent: usize) -> String {
+pub(crate) fn wrap(text: &str, width: usize, indent: usize) -> String {
     let mut out = String::new();
     let mut column = 0;
     for word in text.split_whitespace() {
@@ -118,7 +118,7 @@ pub fn wrap(text: &str, width: usize, indent: usize) -> String {
 }
 
 /// Cuts a line after `width` characters.
-pub fn clip(line: &str, width: usize) -> String {
+pub(crate) fn clip(line: &str, width: usize) -> String {
     let mut chars = line.chars();
     let mut short: String = chars.by_ref().take(width).collect();
     if chars.next().is_some() {

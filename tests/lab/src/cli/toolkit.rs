@@ -39,7 +39,7 @@ impl Console<'_> {
 
 /// Why a program stopped early.
 #[derive(Debug)]
-pub enum Stop {
+pub(crate) enum Stop {
     /// The arguments, or a file that they name, can't be used. The text says why.
     BadUse(String),
     /// Standard output can't be written.
@@ -47,17 +47,17 @@ pub enum Stop {
 }
 
 /// Returns a [`Stop::BadUse`].
-pub fn bad(why: String) -> Stop {
+pub(crate) fn bad(why: String) -> Stop {
     Stop::BadUse(why)
 }
 
 /// Returns the error for a file or a folder that can't be read.
-pub fn cannot_read(path: &Path, error: &io::Error) -> Stop {
+pub(crate) fn cannot_read(path: &Path, error: &io::Error) -> Stop {
     bad(format!("cannot read {}: {error}", path.display()))
 }
 
 /// Returns the error for a file that can't be written.
-pub fn cannot_write(path: &Path, error: &io::Error) -> Stop {
+pub(crate) fn cannot_write(path: &Path, error: &io::Error) -> Stop {
     bad(format!("cannot write {}: {error}", path.display()))
 }
 
@@ -69,7 +69,7 @@ impl From<io::Error> for Stop {
 
 /// The argument `--jobs`. Add it to a program's arguments with `#[command(flatten)]`.
 #[derive(Debug, Args)]
-pub struct Jobs {
+pub(crate) struct Jobs {
     /// Number of threads [default: one for each core]
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
@@ -77,7 +77,7 @@ pub struct Jobs {
 
 impl Jobs {
     /// Returns the number of threads to use.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         let cores = || std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         self.jobs.map_or_else(cores, usize::from)
     }
@@ -105,7 +105,7 @@ pub(super) fn exit_status(outcome: Result<u8, Stop>, console: &mut Console<'_>) 
 
 /// Returns a progress bar on standard error, or a hidden one. `length` is the number of steps, or `None` if it is
 /// unknown. `template` has the syntax of [`indicatif`].
-pub fn bar(length: Option<u64>, template: &str, visible: bool) -> ProgressBar {
+pub(crate) fn bar(length: Option<u64>, template: &str, visible: bool) -> ProgressBar {
     let target = if visible { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
     let bar = ProgressBar::with_draw_target(length, target);
     if let Ok(style) = ProgressStyle::with_template(template) {

@@ -15,12 +15,12 @@ enum Verdict {
 
 /// The scenarios by their verdict and its reason.
 #[derive(Default)]
-pub struct VerdictTable(BTreeMap<(Verdict, String), Vec<&'static str>>);
+pub(crate) struct VerdictTable(BTreeMap<(Verdict, String), Vec<&'static str>>);
 
 impl VerdictTable {
     /// Adds a scenario. It doesn't apply if all its runs were skipped. A violation of safety comes
     /// before other failures.
-    pub fn add(&mut self, scenario: &'static str, runs: &[Report]) {
+    pub(crate) fn add(&mut self, scenario: &'static str, runs: &[Report]) {
         let failures = || runs.iter().filter_map(|run| run.outcome.as_ref().err());
         let skipped: Option<Vec<&str>> = runs.iter().map(Report::skipped).collect();
         let row = if let Some(it) = failures().find(|it| it.kind() == FailureKind::Unsafe) {

@@ -24,7 +24,7 @@ use std::thread;
 use std::time::Duration;
 
 /// After this time a step counts as an endless loop. Steps normally take microseconds.
-pub const STEP_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A step counts as stuck when this many checks in a row see no progress. With a single check, a process that was
 /// suspended, for example by a debugger, would look stuck.
@@ -51,27 +51,27 @@ impl Stall {
 
 /// A run with a time limit for each step.
 #[derive(Clone)]
-pub struct TimedRun {
+pub(crate) struct TimedRun {
     /// The report to return if the run hangs and there is no trace of it.
     empty: Report,
     run: Arc<dyn Fn(&Options) -> Report + Send + Sync>,
 }
 
 impl TimedRun {
-    pub fn of(case: &Case, seed: u64) -> Self {
+    pub(crate) fn of(case: &Case, seed: u64) -> Self {
         let empty = Report::empty(case.scenario, seed);
         let case = case.clone();
         Self { empty, run: Arc::new(move |options| case.run(seed, options)) }
     }
 
     /// Returns `None` if the catalogue can't fuzz the case's system.
-    pub fn of_fuzz_case(catalogue: &Catalogue, case: &AnyCase) -> Option<Self> {
+    pub(crate) fn of_fuzz_case(catalogue: &Catalogue, case: &AnyCase) -> Option<Self> {
         let run = case.runner(catalogue)?;
         Some(Self { empty: Report::empty(case.subject.scenario(), case.settings.seed), run })
     }
 
     /// Makes the run. It fails with [`ENDLESS`] if a step takes longer than `timeout`.
-    pub fn run(&self, options: &Options, timeout: Duration) -> Report {
+    pub(crate) fn run(&self, options: &Options, timeout: Duration) -> Report {
         let Ok(first) = self.start(options, ProgressCounter::default()) else {
             return (self.run)(options); // Without a second thread, steps have no time limit.
         };
@@ -183,7 +183,7 @@ fn lock(slot: &Slot) -> MutexGuard<'_, Option<Active>> {
 /// Makes the runs 0, 1, 2 and so on, which `run_at` returns, on several threads. Passes their
 /// numbers and reports to `done` on this thread. Ends when `run_at` has returned `None` on all
 /// threads, or when `done` breaks or fails.
-pub fn run_all(
+pub(crate) fn run_all(
     threads: usize,
     options: &Options,
     run_at: Box<dyn Fn(u64) -> Option<TimedRun> + Send + Sync>,
@@ -253,6 +253,6 @@ fn find_endless(slot: &Slot, options: &Options) -> Option<(u64, Report)> {
 }
 
 /// Whether a run was stopped because a step didn't return.
-pub fn is_endless(report: &Report) -> bool {
+pub(crate) fn is_endless(report: &Report) -> bool {
     report.outcome.as_ref().is_err_and(|why| why.property == ENDLESS)
 }

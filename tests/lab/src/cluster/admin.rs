@@ -10,7 +10,7 @@ use shardmaster::{Config, ConfigNum, Gid, Op, Problem, Reply, SHARDS, Shard};
 use std::str::FromStr;
 
 /// Interprets a command that lab 3 lacks.
-pub fn interpret(name: &[u8], arguments: &[&[u8]]) -> Result<Request, String> {
+pub(crate) fn interpret(name: &[u8], arguments: &[&[u8]]) -> Result<Request, String> {
     let op = match (name.to_ascii_uppercase().as_slice(), arguments) {
         (b"JOIN", [_, ..]) => {
             let gids = parse_groups(arguments)?;
@@ -77,7 +77,7 @@ fn parse_config_num(word: &[u8]) -> Result<ConfigNum, String> {
 }
 
 /// Encodes the master's reply to an operation.
-pub fn encode_reply(op: &Op, reply: &Reply) -> Vec<u8> {
+pub(crate) fn encode_reply(op: &Op, reply: &Reply) -> Vec<u8> {
     match reply {
         Reply::Made(num) => format!("+OK configuration {}\r\n", num.get()).into(),
         Reply::Unchanged(num) => format!("+OK still configuration {}\r\n", num.get()).into(),
@@ -119,7 +119,7 @@ fn describe_config(config: &Config) -> Vec<String> {
 }
 
 /// Describes the server of this process: its role, and its shards if it shows them.
-pub fn describe_server<M: Wire>(server: &dyn LabServer<Message = M>) -> String {
+pub(crate) fn describe_server<M: Wire>(server: &dyn LabServer<Message = M>) -> String {
     let role = if server.is_leader() { "leader" } else { "follower" };
     let mut facts = vec![format!("process {}", std::process::id()), role.into()];
     if let Some(status) = server.group_status() {

@@ -44,7 +44,7 @@ impl Target {
 
 /// The clerks without a command. They are used again, because each new clerk takes one of a few
 /// thousand [IDs](ClerkIds), and adds a session to the store for ever.
-pub struct Pool {
+pub(crate) struct Pool {
     /// A clerk can't cancel its operation. So those without a reply go on until they have one.
     released: Vec<Released>,
     ids: ClerkIds,
@@ -60,7 +60,7 @@ struct Released {
 }
 
 impl Pool {
-    pub fn new(ids: ClerkIds) -> Self {
+    pub(crate) fn new(ids: ClerkIds) -> Self {
         Self { released: Vec::new(), ids, has_no_groups: false }
     }
 
@@ -101,12 +101,12 @@ impl Pool {
 }
 
 /// A command that waits for other servers.
-pub enum Call {
+pub(crate) enum Call {
     Operation(Operation),
     Survey { number: u64, deadline: Instant },
 }
 
-pub struct Operation {
+pub(crate) struct Operation {
     op: Op,
     /// `None` until the pool has a clerk for the operation.
     clerk: Option<NodeId>,
@@ -124,7 +124,7 @@ enum Diagnosis {
 }
 
 impl Call {
-    pub fn operation<M: Wire>(
+    pub(crate) fn operation<M: Wire>(
         pool: &mut Pool,
         host: &mut Host<M>,
         cx: &mut Cx<'_, M>,
@@ -138,12 +138,12 @@ impl Call {
         Ok(Self::Operation(Operation { op, clerk, deadline: cx.now + TIMEOUT, diagnosis }))
     }
 
-    pub fn survey<M: Wire>(host: &mut Host<M>, cx: &mut Cx<'_, M>) -> Self {
+    pub(crate) fn survey<M: Wire>(host: &mut Host<M>, cx: &mut Cx<'_, M>) -> Self {
         Self::Survey { number: host.start_survey(cx), deadline: cx.now + SURVEY_TIMEOUT }
     }
 
     /// Returns the encoded reply if the command is done, or its time is over.
-    pub fn poll<M: Wire>(
+    pub(crate) fn poll<M: Wire>(
         &mut self,
         pool: &mut Pool,
         host: &mut Host<M>,
@@ -167,7 +167,7 @@ impl Call {
     }
 
     /// Releases the clerks of the command. An unanswered operation may still take effect.
-    pub fn end<M: Wire>(self, pool: &mut Pool, host: &mut Host<M>) {
+    pub(crate) fn end<M: Wire>(self, pool: &mut Pool, host: &mut Host<M>) {
         let Self::Operation(operation) = self else { return };
         if let Some(clerk) = operation.clerk {
             if operation.is_refused_write(host, clerk) {
@@ -182,7 +182,7 @@ impl Call {
         }
     }
 
-    pub fn next_wakeup(&self) -> Instant {
+    pub(crate) fn next_wakeup(&self) -> Instant {
         match self {
             Self::Operation(Operation { diagnosis: Diagnosis::Due(at), .. }) => *at,
             Self::Operation(Operation { deadline, .. }) | Self::Survey { deadline, .. } => {

@@ -14,7 +14,7 @@ use std::io::Write;
 use std::path::Path;
 
 /// Hands out the IDs for the clerks in one server's process.
-pub struct ClerkIds {
+pub(crate) struct ClerkIds {
     layout: Layout,
     server: u16,
     /// Has one byte for each ID that was handed out. A crash can't leave half of a byte.
@@ -24,7 +24,7 @@ pub struct ClerkIds {
 
 impl ClerkIds {
     /// Opens or creates the file that counts the clerks of a server.
-    pub fn open(path: &Path, layout: Layout, server: u16) -> Result<Self, String> {
+    pub(crate) fn open(path: &Path, layout: Layout, server: u16) -> Result<Self, String> {
         let failed = |error| format!("can't use {}: {error}", path.display());
         let file = File::options().create(true).append(true).open(path).map_err(failed)?;
         let used = file.metadata().map_err(failed)?.len();
@@ -32,7 +32,7 @@ impl ClerkIds {
     }
 
     /// Returns an ID that no clerk of this cluster has had.
-    pub fn take(&mut self) -> Result<NodeId, String> {
+    pub(crate) fn take(&mut self) -> Result<NodeId, String> {
         let number = (self.used + 1) * u64::from(self.layout.servers()) + u64::from(self.server);
         let Ok(number) = u16::try_from(number) else {
             return Err(format!(

@@ -10,7 +10,7 @@ use runtime::{Frontend, Output, Status};
 use std::collections::BTreeMap;
 
 /// The clients of one server.
-pub struct Redis {
+pub(crate) struct Redis {
     connections: BTreeMap<usize, Connection>,
     pool: Pool,
     /// The unfinished commands of connections that have ended.
@@ -28,7 +28,7 @@ struct Connection {
 }
 
 impl Redis {
-    pub fn new(ids: ClerkIds) -> Self {
+    pub(crate) fn new(ids: ClerkIds) -> Self {
         Self {
             connections: BTreeMap::new(),
             pool: Pool::new(ids),

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A message of the solution, between servers or clerks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Envelope<M> {
+pub(crate) struct Envelope<M> {
     from: NodeId,
     to: NodeId,
     message: M,
@@ -21,7 +21,7 @@ pub struct Envelope<M> {
 
 /// A message between processes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Packet<M> {
+pub(crate) enum Packet<M> {
     Envelope(Envelope<M>),
     /// Asks for a report. Each process numbers its surveys.
     Survey(u64),
@@ -30,7 +30,7 @@ pub enum Packet<M> {
 
 /// A server's line in the reply to `SERVERS`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Report {
+pub(crate) struct Report {
     survey: u64,
     text: String,
 }
@@ -50,10 +50,10 @@ impl<M: Wire> Wire for Packet<M> {
 }
 
 /// The context of a step of a [`Host`].
-pub type Cx<'a, M> = Context<'a, Packet<M>>;
+pub(crate) type Cx<'a, M> = Context<'a, Packet<M>>;
 
 /// All nodes of one process.
-pub struct Host<M> {
+pub(crate) struct Host<M> {
     solution: Solution<M>,
     pub server: Server<M>,
     clerks: BTreeMap<NodeId, HostedClerk<M>>,
@@ -123,7 +123,7 @@ impl<M> Post<M> {
 
 impl<M: Wire> Host<M> {
     /// Starts the server from its disk.
-    pub fn boot(cx: &mut Cx<'_, M>, solution: Solution<M>, config: &Config) -> Self {
+    pub(crate) fn boot(cx: &mut Cx<'_, M>, solution: Solution<M>, config: &Config) -> Self {
         let mut post =
             Post { layout: solution.layout, senders_to_groups: BTreeSet::new(), local: Vec::new() };
         let server = post.server_step(cx, |cx| (solution.server)(cx, config));
@@ -137,11 +137,11 @@ impl<M: Wire> Host<M> {
         }
     }
 
-    pub fn layout(&self) -> Layout {
+    pub(crate) fn layout(&self) -> Layout {
         self.solution.layout
     }
 
-    pub fn add_clerk(&mut self, cx: &mut Cx<'_, M>, id: NodeId, service: Service) {
+    pub(crate) fn add_clerk(&mut self, cx: &mut Cx<'_, M>, id: NodeId, service: Service) {
         let (mut servers, mut disk) = (first_servers(), Disk::default());
         cx.rng.shuffle(&mut servers);
         let boot = self.solution.clerk;
@@ -150,30 +150,30 @@ impl<M: Wire> Host<M> {
     }
 
     /// Ends a clerk, like a crash of its client. Messages to it are dropped from now on.
-    pub fn remove_clerk(&mut self, id: NodeId) {
+    pub(crate) fn remove_clerk(&mut self, id: NodeId) {
         self.clerks.remove(&id);
         self.post.senders_to_groups.remove(&id);
     }
 
     /// Starts an operation of a clerk that has none in progress.
-    pub fn start(&mut self, cx: &mut Cx<'_, M>, id: NodeId, op: Op) {
+    pub(crate) fn start(&mut self, cx: &mut Cx<'_, M>, id: NodeId, op: Op) {
         let HostedClerk { clerk, disk } = self.clerks.get_mut(&id).expect("the clerk was added");
         self.post.senders_to_groups.remove(&id);
         self.post.clerk_step(cx, id, disk, |cx| clerk.start(cx, op));
     }
 
     /// Returns the result of a clerk's latest operation, once there is one.
-    pub fn reply(&self, id: NodeId) -> Option<Reply<'_>> {
+    pub(crate) fn reply(&self, id: NodeId) -> Option<Reply<'_>> {
         self.clerks[&id].clerk.reply()
     }
 
     /// Returns whether a clerk has sent anything to a group during its latest operation.
-    pub fn has_asked_group(&self, id: NodeId) -> bool {
+    pub(crate) fn has_asked_group(&self, id: NodeId) -> bool {
         self.post.senders_to_groups.contains(&id)
     }
 
     /// Asks all servers for a report. Returns the number of this survey.
-    pub fn start_survey(&mut self, cx: &mut Cx<'_, M>) -> u64 {
+    pub(crate) fn start_survey(&mut self, cx: &mut Cx<'_, M>) -> u64 {
         self.latest_survey += 1;
         for server in 0..self.layout().servers() {
             cx.send(NodeId::new(server), Packet::Survey(self.latest_survey));
@@ -182,7 +182,7 @@ impl<M: Wire> Host<M> {
     }
 
     /// Returns what a server has reported to this survey or a later one.
-    pub fn report(&self, server: NodeId, survey: u64) -> Option<&str> {
+    pub(crate) fn report(&self, server: NodeId, survey: u64) -> Option<&str> {
         let report = self.reports.get(&server)?;
         // A higher number is from before a restart of this process.
         (survey..=self.latest_survey).contains(&report.survey).then_some(&report.text)

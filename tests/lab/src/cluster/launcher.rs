@@ -20,7 +20,7 @@ use std::{env, thread};
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs the cluster until the standard input ends, or a server fails.
-pub fn run(arguments: &Arguments) -> Result<(), String> {
+pub(crate) fn run(arguments: &Arguments) -> Result<(), String> {
     check_ports(arguments)?;
     check_data(arguments)?;
     let data = arguments.data();

@@ -6,7 +6,7 @@ use super::solution;
 use kvraft::kv::Op;
 
 /// The most bytes that a request can have, with its framing.
-pub const MAX_REQUEST_BYTES: usize = 1 << 20;
+pub(crate) const MAX_REQUEST_BYTES: usize = 1 << 20;
 
 /// The most words that a request can have. An incomplete request is parsed again and again.
 const MAX_WORDS: usize = 1000;
@@ -19,7 +19,7 @@ const MAX_QUOTED_BYTES: usize = 40;
 
 /// What a client asks for.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Request {
+pub(crate) enum Request {
     /// An operation for a clerk.
     Op(solution::Op),
     /// The command `SERVERS`.
@@ -30,7 +30,7 @@ pub enum Request {
 
 /// Why some input doesn't begin with a request.
 #[derive(Debug, PartialEq, Eq)]
-pub enum ParseError {
+pub(crate) enum ParseError {
     /// More bytes must arrive first.
     Incomplete,
     /// The bytes aren't RESP, so the start of the next request is unknown too.
@@ -40,7 +40,7 @@ pub enum ParseError {
 }
 
 /// Parses the first request of `input`. Returns it with its length in bytes.
-pub fn parse(layout: Layout, input: &[u8]) -> Result<(Request, usize), ParseError> {
+pub(crate) fn parse(layout: Layout, input: &[u8]) -> Result<(Request, usize), ParseError> {
     let mut rest = input;
     let count = take_length(&mut rest, b'*')?;
     if !(1..=MAX_WORDS).contains(&count) {
@@ -112,12 +112,12 @@ fn interpret(layout: Layout, name: &[u8], arguments: &[&[u8]]) -> Result<Request
 }
 
 /// Returns the error for a command with the wrong number of arguments.
-pub fn usage(usage: &str) -> Result<Request, String> {
+pub(crate) fn usage(usage: &str) -> Result<Request, String> {
     Err(format!("wrong number of arguments: use {usage}"))
 }
 
 /// Returns the start of a client's word, in a form that is safe in an [`error`].
-pub fn quoted(word: &[u8]) -> String {
+pub(crate) fn quoted(word: &[u8]) -> String {
     format!("'{}'", word[..word.len().min(MAX_QUOTED_BYTES)].escape_ascii())
 }
 
@@ -129,12 +129,12 @@ fn text(bytes: &[u8]) -> Result<String, String> {
 }
 
 /// Encodes a value.
-pub fn bulk(value: &[u8]) -> Vec<u8> {
+pub(crate) fn bulk(value: &[u8]) -> Vec<u8> {
     [format!("${}\r\n", value.len()).as_bytes(), value, b"\r\n"].concat()
 }
 
 /// Encodes an array of texts, which `redis-cli` prints one below the other.
-pub fn lines(lines: &[String]) -> Vec<u8> {
+pub(crate) fn lines(lines: &[String]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", lines.len()).into_bytes();
     for line in lines {
         bytes.extend(bulk(line.as_bytes()));
@@ -143,7 +143,7 @@ pub fn lines(lines: &[String]) -> Vec<u8> {
 }
 
 /// Encodes an error. `line` begins with the kind of the error, and has no line break.
-pub fn error(line: &str) -> Vec<u8> {
+pub(crate) fn error(line: &str) -> Vec<u8> {
     format!("-{line}\r\n").into_bytes()
 }
 

@@ -23,7 +23,7 @@ const SEGMENT_BYTES: u64 = 1 << 20;
 const MAX_UNSENT_BYTES: usize = 64 << 20;
 
 /// Runs the server with this number until the launcher ends.
-pub fn run<M: Wire>(
+pub(crate) fn run<M: Wire>(
     solution: Solution<M>,
     arguments: &Arguments,
     number: u16,

@@ -7,10 +7,10 @@ use kvraft::rsm::Config;
 use labrpc::{Context, NodeId, Process, Wire};
 use shardmaster::SHARDS;
 
-pub type Server<M> = Box<dyn LabServer<Message = M>>;
+pub(crate) type Server<M> = Box<dyn LabServer<Message = M>>;
 
 /// How the nodes of a solution start. `M` is the type of their messages.
-pub struct Solution<M> {
+pub(crate) struct Solution<M> {
     pub layout: Layout,
     /// Starts the server `cx.me` from its disk.
     pub server: fn(&mut Context<'_, M>, &Config) -> Server<M>,
@@ -19,7 +19,7 @@ pub struct Solution<M> {
 }
 
 impl<M: Wire + 'static> Solution<M> {
-    pub fn of_lab3<L: Lab3<Message = M>>() -> Self {
+    pub(crate) fn of_lab3<L: Lab3<Message = M>>() -> Self {
         Self {
             layout: Layout::Single,
             server: |cx, config| Box::new(L::server(cx, &first_servers(), config)),
@@ -27,7 +27,7 @@ impl<M: Wire + 'static> Solution<M> {
         }
     }
 
-    pub fn of_lab4b<L: Lab4B<Message = M>>() -> Self {
+    pub(crate) fn of_lab4b<L: Lab4B<Message = M>>() -> Self {
         Self {
             layout: Layout::Sharded,
             server: |cx, config| {
@@ -48,26 +48,26 @@ impl<M: Wire + 'static> Solution<M> {
 
 /// What a clerk is a client of.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Service {
+pub(crate) enum Service {
     Store,
     Master,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Op {
+pub(crate) enum Op {
     Store(kv::Op),
     Master(shardmaster::Op),
 }
 
 impl Op {
-    pub fn service(&self) -> Service {
+    pub(crate) fn service(&self) -> Service {
         match self {
             Self::Store(_) => Service::Store,
             Self::Master(_) => Service::Master,
         }
     }
 
-    pub fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         matches!(
             self,
             Self::Store(kv::Op::Get { .. }) | Self::Master(shardmaster::Op::Query { .. })
@@ -75,18 +75,18 @@ impl Op {
     }
 }
 
-pub enum Reply<'a> {
+pub(crate) enum Reply<'a> {
     Store(&'a str),
     Master(&'a shardmaster::Reply),
 }
 
-pub enum Clerk<M> {
+pub(crate) enum Clerk<M> {
     Store(Box<dyn KvClerk<Message = M>>),
     Master(Box<dyn MasterClerk<Message = M>>),
 }
 
 impl<M: Wire> Clerk<M> {
-    pub fn start(&mut self, cx: &mut Context<'_, M>, op: Op) {
+    pub(crate) fn start(&mut self, cx: &mut Context<'_, M>, op: Op) {
         match (self, op) {
             (Self::Store(clerk), Op::Store(op)) => clerk.start(cx, op),
             (Self::Master(clerk), Op::Master(op)) => clerk.start(cx, op),
@@ -94,21 +94,21 @@ impl<M: Wire> Clerk<M> {
         }
     }
 
-    pub fn reply(&self) -> Option<Reply<'_>> {
+    pub(crate) fn reply(&self) -> Option<Reply<'_>> {
         match self {
             Self::Store(clerk) => clerk.reply().map(Reply::Store),
             Self::Master(clerk) => clerk.reply().map(Reply::Master),
         }
     }
 
-    pub fn process(&self) -> &dyn Process<Message = M> {
+    pub(crate) fn process(&self) -> &dyn Process<Message = M> {
         match self {
             Self::Store(clerk) => &**clerk,
             Self::Master(clerk) => &**clerk,
         }
     }
 
-    pub fn process_mut(&mut self) -> &mut dyn Process<Message = M> {
+    pub(crate) fn process_mut(&mut self) -> &mut dyn Process<Message = M> {
         match self {
             Self::Store(clerk) => &mut **clerk,
             Self::Master(clerk) => &mut **clerk,

@@ -1,6 +1,8 @@
 //! Checks for maintainers: of the manual, the workspace's layers, and the data of released
 //! versions. Plain `cargo test` leaves them out: run `cargo test --test slow`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 #[path = "../tools/console.rs"]
 mod console;
 mod docs;

@@ -465,5 +465,5 @@ fn help_and_version_succeed() {
     for words in [&["--help"][..], &["help", "replay"], &["run", "--help"]] {
         assert!(!succeed(words).is_empty());
     }
-    assert_eq!(succeed(&["--version"]), format!("lab {}\n", labgob::internal::RELEASE));
+    assert_eq!(succeed(&["--version"]), format!("lab {}\n", env!("CARGO_PKG_VERSION")));
 }

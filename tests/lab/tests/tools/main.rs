@@ -1,5 +1,7 @@
 //! Tests the program `lab`, and checks that the scenarios find bugs in broken implementations.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod broken_raft;
 mod check_history;
 mod command_line;

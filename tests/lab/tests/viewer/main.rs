@@ -8,6 +8,7 @@
 //! The tests need Chromium, on the `PATH` or named by `LAB_CHROMIUM`. They print how long the page takes to draw a
 //! hundred thousand events.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
 #![cfg(unix)]
 
 mod browser;

@@ -12,7 +12,7 @@ use crate::{KvOperation, Reason, Violation};
 use std::fmt::Write;
 
 /// Explains a key that has no order.
-pub fn explain(history: &[KvOperation], key: &Key<'_>) -> Violation {
+pub(crate) fn explain(history: &[KvOperation], key: &Key<'_>) -> Violation {
     let mut gets: Vec<u32> = key.gets(Cut::NOTHING).map(|(get, _)| get).collect();
     sort_by_key(&mut gets, |get| (key.at(get).returned, key.at(get).place));
     let is_valid = |get: &u32| key.check(Cut::at(key.at(*get), true)).is_ok();

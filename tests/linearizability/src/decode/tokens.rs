@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 ///
 /// No value is a prefix of another, so a text starts with at most one of the values. In the sorted
 /// list, it is the last value that isn't greater than the text.
-pub struct Tokens {
+pub(crate) struct Tokens {
     /// The first sixteen bytes of each value; see [`pack`]. Most comparisons need no more than
     /// these.
     packed: Vec<u128>,
@@ -28,7 +28,7 @@ fn pack(text: &[u8]) -> u128 {
 
 impl Tokens {
     /// Returns `None` if a value is empty or a prefix of another.
-    pub fn new(entries: &[Entry<'_>]) -> Option<Self> {
+    pub(crate) fn new(entries: &[Entry<'_>]) -> Option<Self> {
         let text = |write: u32| entries[write as usize].text.as_bytes();
         let mut sorted: Vec<(u128, u32)> = (0..)
             .zip(entries)
@@ -64,13 +64,13 @@ impl Tokens {
     }
 
     /// Returns the write whose value is at the start of `text`.
-    pub fn first_of(&self, text: &[u8], entries: &[Entry<'_>]) -> Option<u32> {
+    pub(crate) fn first_of(&self, text: &[u8], entries: &[Entry<'_>]) -> Option<u32> {
         let at = self.rank(text, entries).checked_sub(1)?;
         text.starts_with(self.text(at, entries)).then(|| self.writes[at])
     }
 
     /// Returns a write whose value starts with `text`.
-    pub fn that_starts_with(&self, text: &[u8], entries: &[Entry<'_>]) -> Option<u32> {
+    pub(crate) fn that_starts_with(&self, text: &[u8], entries: &[Entry<'_>]) -> Option<u32> {
         let at = self.rank(text, entries);
         (at < self.writes.len() && self.text(at, entries).starts_with(text))
             .then(|| self.writes[at])

@@ -5,7 +5,7 @@ use crate::order::sort_by_key;
 
 /// The operations, numbered for the search: first the completed ones in the order of their returns,
 /// then the others by class and call.
-pub struct Part<'a, R: Rules> {
+pub(crate) struct Part<'a, R: Rules> {
     pub rules: &'a R,
     /// The index of each operation in the history.
     pub places: Vec<u32>,
@@ -24,7 +24,7 @@ pub struct Part<'a, R: Rules> {
 
 /// What is left to do at a position.
 #[derive(Clone, Default)]
-pub struct Rest {
+pub(crate) struct Rest {
     /// The completed operations that were called before the next return and are not applied, ascending.
     pub left: Vec<u32>,
     /// The last applied operation of each class that never returned, ascending.
@@ -34,7 +34,7 @@ pub struct Rest {
 }
 
 impl<'a, R: Rules> Part<'a, R> {
-    pub fn new(rules: &'a R, mut operations: Vec<Times>) -> Self {
+    pub(crate) fn new(rules: &'a R, mut operations: Vec<Times>) -> Self {
         // A read that never returned explains nothing.
         operations.retain(|it| it.2.is_some() || rules.kind(it.0) != Kind::Read);
         let mut order: Vec<u32> = (0..operations.len() as u32).collect();
@@ -59,17 +59,17 @@ impl<'a, R: Rules> Part<'a, R> {
     }
 
     /// Returns the number of completed operations.
-    pub fn completed(&self) -> u32 {
+    pub(crate) fn completed(&self) -> u32 {
         self.returns.len() as u32
     }
 
     /// Returns the completed reads.
-    pub fn reads(&self) -> Vec<u32> {
+    pub(crate) fn reads(&self) -> Vec<u32> {
         (0..self.completed()).filter(|it| self.kind(*it) == Kind::Read).collect()
     }
 
     /// Returns one operation of each class that can change the state.
-    pub fn writes(&self) -> Vec<u32> {
+    pub(crate) fn writes(&self) -> Vec<u32> {
         let mut writes: Vec<u32> = (0..self.places.len() as u32).collect();
         writes.retain(|it| self.kind(*it) != Kind::Read);
         sort_by_key(&mut writes, |it| self.classes[it as usize]);
@@ -77,25 +77,25 @@ impl<'a, R: Rules> Part<'a, R> {
         writes
     }
 
-    pub fn kind(&self, number: u32) -> Kind {
+    pub(crate) fn kind(&self, number: u32) -> Kind {
         self.kinds[number as usize]
     }
 
     /// Returns the state after an operation; see [`Rules::step`].
-    pub fn step(&self, state: &R::State, number: u32) -> Option<R::State> {
+    pub(crate) fn step(&self, state: &R::State, number: u32) -> Option<R::State> {
         self.rules.step(state, self.places[number as usize])
     }
 
     /// Adds the completed operations that were called after the return before `next`, until `next`
     /// returned.
-    pub fn call(&self, next: u32, rest: &mut Rest) {
+    pub(crate) fn call(&self, next: u32, rest: &mut Rest) {
         let from = next.checked_sub(1).map_or(0, |before| self.until[before as usize]);
         rest.left.extend(&self.called[from as usize..self.until[next as usize] as usize]);
         rest.left.sort_unstable();
     }
 
     /// Returns whether it can matter that the state is reached before `next` is applied.
-    pub fn is_useful(&self, state: &R::State, next: u32, rest: &Rest) -> bool {
+    pub(crate) fn is_useful(&self, state: &R::State, next: u32, rest: &Rest) -> bool {
         rest.left.iter().any(|number| {
             (*number == next || self.kind(*number) == Kind::Read)
                 && self.rules.matters(state, self.places[*number as usize])
@@ -104,13 +104,13 @@ impl<'a, R: Rules> Part<'a, R> {
 
     /// Returns whether a completed operation can take effect unseen, because an overwrite was applied
     /// after its call.
-    pub fn is_optional(&self, number: u32, rest: &Rest) -> bool {
+    pub(crate) fn is_optional(&self, number: u32, rest: &Rest) -> bool {
         matches!(self.kind(number), Kind::Write | Kind::Overwrite)
             && Some(self.calls[number as usize]) <= rest.overwritten
     }
 
     /// Removes an operation that is applied before `next` returns.
-    pub fn apply(&self, number: u32, next: u32, rest: &mut Rest) {
+    pub(crate) fn apply(&self, number: u32, next: u32, rest: &mut Rest) {
         if number < self.completed() {
             rest.left.retain(|it| *it != number);
         } else {
@@ -130,7 +130,7 @@ impl<'a, R: Rules> Part<'a, R> {
     }
 
     /// Returns the operations to try before `next` returns, the first one last.
-    pub fn candidates(&self, next: u32, rest: &Rest) -> impl Iterator<Item = u32> {
+    pub(crate) fn candidates(&self, next: u32, rest: &Rest) -> impl Iterator<Item = u32> {
         // Whether `other`, which returns earlier, should be applied first.
         let is_first = |other: u32, number: u32| {
             let is_needed = number < self.completed() && !self.is_optional(number, rest);
@@ -154,7 +154,7 @@ impl<'a, R: Rules> Part<'a, R> {
 
     /// Returns whether everything that can follow `b` can also follow `a`, before the same return and
     /// in the same state.
-    pub fn is_at_least(&self, a: &Rest, b: &Rest) -> bool {
+    pub(crate) fn is_at_least(&self, a: &Rest, b: &Rest) -> bool {
         let has_used = |number: &u32| {
             let at = b.used.partition_point(|it| it < number);
             b.used.get(at).is_some_and(|it| self.is_same(*it, *number))

@@ -9,7 +9,7 @@ type Set<S> = std::collections::HashSet<S, BuildHasherDefault<FastHasher>>;
 
 /// Returns the first read that fits no state to which the operations can lead, in any order and any
 /// number. Gives up with `None` after an effort of about `steps` writes, and if reads change the state.
-pub fn find<R: Rules>(part: &Part<'_, R>, steps: u64) -> Option<u32> {
+pub(crate) fn find<R: Rules>(part: &Part<'_, R>, steps: u64) -> Option<u32> {
     let is_overwrite = |number: &u32| part.kind(*number) == Kind::Overwrite;
     let (overwrites, writes): (Vec<u32>, Vec<u32>) =
         part.writes().into_iter().partition(is_overwrite);

@@ -1,5 +1,7 @@
 //! Compares the checker with the definition of linearizability, and its two methods with each other.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod brute;
 mod directed;
 mod json;

@@ -21,7 +21,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The number of clients. The callers after them change the configuration.
-pub const CLIENTS: usize = 5;
+pub(crate) const CLIENTS: usize = 5;
 const OPERATORS: usize = 3;
 
 /// How long a client may wait once all faults have ended.
@@ -34,7 +34,7 @@ const IN_FLIGHT: Range<Duration> = Network::reliable().delay;
 const MAX_RELEASED: usize = 12;
 
 /// Executes steps on a cluster.
-pub struct Executor<C> {
+pub(crate) struct Executor<C> {
     pub lab: Script<C>,
     pub load: Rc<Load>,
     pub layout: Layout,
@@ -54,7 +54,7 @@ pub struct Executor<C> {
 
 impl<C: Testbed> Executor<C> {
     /// Adds the callers, and waits until the service is ready.
-    pub async fn start(
+    pub(crate) async fn start(
         lab: Script<C>,
         service: Rc<dyn Service>,
         load: Rc<Load>,
@@ -90,7 +90,7 @@ impl<C: Testbed> Executor<C> {
     }
 
     /// Ends all faults. Then all operations must end, and a new client reads each key.
-    pub async fn finish(mut self) -> Outcome {
+    pub(crate) async fn finish(mut self) -> Outcome {
         self.tell("from here on, there is no fault".to_string());
         self.lab.end_faults(Network::reliable());
         self.replace_crashed_operators();
@@ -162,16 +162,16 @@ impl<C: Testbed> Executor<C> {
         self.is_idle(task)
     }
 
-    pub fn is_idle(&self, caller: usize) -> bool {
+    pub(crate) fn is_idle(&self, caller: usize) -> bool {
         self.tasks[caller].as_ref().is_none_or(Task::is_finished)
     }
 
-    pub fn are_all_idle(&self) -> bool {
+    pub(crate) fn are_all_idle(&self) -> bool {
         (0..self.tasks.len()).all(|task| self.is_idle(task))
     }
 
     /// Returns all nodes but the clients of stretches.
-    pub fn nodes(&self) -> Vec<NodeId> {
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
         let mut nodes = self.layout.servers();
         nodes.extend(self.layout.configurations.iter().flat_map(|it| &it.1));
         nodes.extend(self.callers.iter().map(|it| it.id));
@@ -179,21 +179,21 @@ impl<C: Testbed> Executor<C> {
     }
 
     /// Returns the size of a server's Raft state, which changes with each entry.
-    pub fn log_bytes(&self, server: NodeId) -> usize {
+    pub(crate) fn log_bytes(&self, server: NodeId) -> usize {
         self.lab.simulation().world().disk(server).raft_state_bytes()
     }
 
     /// Returns the server that leads the latest term, as far as servers show their terms.
-    pub fn leader(&self, servers: &[NodeId]) -> Option<NodeId> {
+    pub(crate) fn leader(&self, servers: &[NodeId]) -> Option<NodeId> {
         let leaders = servers.iter().copied().filter(|&server| self.leads(server));
         leaders.max_by_key(|&server| self.lab.status(server).map(|status| status.term))
     }
 
-    pub fn leads(&self, server: NodeId) -> bool {
+    pub(crate) fn leads(&self, server: NodeId) -> bool {
         self.lab.simulation().world().node(server).is_some_and(Node::is_leader)
     }
 
-    pub async fn execute(&mut self, step: Numbered) {
+    pub(crate) async fn execute(&mut self, step: Numbered) {
         self.story.record(&step);
         let (number, step) = step;
         self.tap.begin_step(number);

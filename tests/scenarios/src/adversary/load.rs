@@ -22,7 +22,7 @@ const ODD_VALUES: [(&str, &str); 5] =
 
 /// The kind of an operation. Each lab maps it to operations of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     Get,
     Put,
     Append,
@@ -34,7 +34,7 @@ pub enum Kind {
 
 /// An operation of any lab.
 #[derive(Clone, Copy, Debug)]
-pub struct Request {
+pub(crate) struct Request {
     pub kind: Kind,
     /// Keys from [`Load::keys`] on are nearly always in the shard of a shared key.
     pub key: usize,
@@ -43,7 +43,7 @@ pub struct Request {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Values {
+pub(crate) enum Values {
     Plain,
     /// With punctuation and control characters, empty, or the same again.
     Odd,
@@ -53,7 +53,7 @@ pub enum Values {
 
 /// Something that a run can have much of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Dimension {
+pub(crate) enum Dimension {
     /// The time for which faults last.
     Outage,
     Configurations,
@@ -63,7 +63,7 @@ pub enum Dimension {
     Calls(Kind),
 }
 
-pub struct Load {
+pub(crate) struct Load {
     /// The seed of the run.
     pub seed: u64,
     /// The dimension that is a hundred times as large as usual.
@@ -77,7 +77,7 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn draw(seed: u64, max_raft_states: &[Option<usize>]) -> Self {
+    pub(crate) fn draw(seed: u64, max_raft_states: &[Option<usize>]) -> Self {
         use Kind::{Append, Get, Put};
         const MIXES: [&[Kind]; 6] = [
             &[Append],
@@ -104,12 +104,12 @@ impl Load {
     }
 
     /// Returns random numbers that stay the same when other requests are left out.
-    pub fn rng(&self, number: u64) -> Rng {
+    pub(crate) fn rng(&self, number: u64) -> Rng {
         Rng::stream(self.seed, [12, 3, number])
     }
 
     /// Returns the key of a request. `shard_of` is the lab's way to divide keys.
-    pub fn key(&self, request: Request, shard_of: &dyn Fn(&str) -> usize) -> String {
+    pub(crate) fn key(&self, request: Request, shard_of: &dyn Fn(&str) -> usize) -> String {
         if let Some(key) = self.keys.get(request.key) {
             return (*key).to_string();
         }
@@ -125,7 +125,7 @@ impl Load {
         key
     }
 
-    pub fn value(&self, Request { kind, key, number }: Request) -> String {
+    pub(crate) fn value(&self, Request { kind, key, number }: Request) -> String {
         if kind == Kind::Fill {
             return format!("{number:.<0$}", self.max_raft_state.unwrap_or(0));
         }

@@ -40,7 +40,7 @@ const SERVER_TRIPS: [(Trip, u32, usize); 3] =
     [(Trip::Leader, 75, 4), (Trip::Restart, 75, 4), (Trip::Follower, 50, 2)];
 
 /// Draws rounds, and executes their steps.
-pub struct Mover<'a, C> {
+pub(crate) struct Mover<'a, C> {
     executor: &'a mut Executor<C>,
     rng: Rng,
     /// The trips of this run, each as often as its weight says.
@@ -64,7 +64,7 @@ pub struct Mover<'a, C> {
 }
 
 impl<'a, C: Testbed> Mover<'a, C> {
-    pub fn new(executor: &'a mut Executor<C>, mut rng: Rng) -> Self {
+    pub(crate) fn new(executor: &'a mut Executor<C>, mut rng: Rng) -> Self {
         let mut trips = Vec::new();
         if executor.layout.has_shards() && rng.chance(9, 10) {
             // With controllers, students write no code that elections could disturb.
@@ -95,7 +95,7 @@ impl<'a, C: Testbed> Mover<'a, C> {
     }
 
     /// Makes the rounds of a run. Now and then, a round stretches one of these dimensions a little.
-    pub async fn play(&mut self, dimensions: &[Dimension]) {
+    pub(crate) async fn play(&mut self, dimensions: &[Dimension]) {
         for (_, servers) in self.executor.layout.groups.clone() {
             self.leader(&servers).await;
         }

@@ -1,15 +1,15 @@
 //! What the adversary needs to know about a lab: its nodes, its operations and its invariants.
 
 #[cfg(any(feature = "lab3", feature = "lab4b"))]
-pub mod kv;
+pub(crate) mod kv;
 #[cfg(feature = "lab4a")]
-pub mod master;
+pub(crate) mod master;
 #[cfg(feature = "moves")]
-pub mod moves;
+pub(crate) mod moves;
 #[cfg(any(feature = "rsm", feature = "moves"))]
-pub mod replicas;
+pub(crate) mod replicas;
 #[cfg(feature = "lab4b")]
-pub mod shards;
+pub(crate) mod shards;
 
 use super::load::{Dimension, Load, Request};
 use harness::Outcome;
@@ -22,7 +22,7 @@ use std::rc::Rc;
 const STRETCH_EVERY: u64 = 40;
 
 /// A lab, as the adversary tests it.
-pub struct Subject<C> {
+pub(crate) struct Subject<C> {
     /// The number of runs for each seed. They take up to about a third of the lab's CPU time.
     pub(super) runs: u64,
     /// Each run has one of these limits.
@@ -103,17 +103,17 @@ pub(super) struct Layout {
 }
 
 impl Layout {
-    pub fn has_shards(&self) -> bool {
+    pub(crate) fn has_shards(&self) -> bool {
         self.configurations.is_some()
     }
 
     /// Returns the servers of all groups.
-    pub fn servers(&self) -> Vec<NodeId> {
+    pub(crate) fn servers(&self) -> Vec<NodeId> {
         self.groups.iter().flat_map(|(_, servers)| servers).copied().collect()
     }
 
     /// Returns the servers of the group that a node belongs to.
-    pub fn group_of(&self, node: NodeId) -> Option<&[NodeId]> {
+    pub(crate) fn group_of(&self, node: NodeId) -> Option<&[NodeId]> {
         self.groups.iter().map(|(_, servers)| &servers[..]).find(|it| it.contains(&node))
     }
 
@@ -132,7 +132,7 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         format!("{} {}", self.role, self.id)
     }
 }

@@ -7,10 +7,10 @@ use harness::internal::names;
 use labrpc::NodeId;
 
 /// A step with its position in the run as it was drawn.
-pub type Numbered = (u64, Step);
+pub(crate) type Numbered = (u64, Step);
 
 #[derive(Clone, Debug)]
-pub enum Step {
+pub(crate) enum Step {
     /// A caller begins an operation unless it has one. The step ends with the reply, or after
     /// `wait_ms`.
     Call {
@@ -72,22 +72,22 @@ pub enum Step {
 }
 
 #[derive(Clone, Debug)]
-pub struct Links {
+pub(crate) struct Links {
     pub from: Vec<NodeId>,
     pub to: Vec<NodeId>,
     pub both_ways: bool,
 }
 
 impl Links {
-    pub fn one_way(from: &[NodeId], to: &[NodeId]) -> Self {
+    pub(crate) fn one_way(from: &[NodeId], to: &[NodeId]) -> Self {
         Self { from: from.to_vec(), to: to.to_vec(), both_ways: false }
     }
 
-    pub fn between(from: &[NodeId], to: &[NodeId]) -> Self {
+    pub(crate) fn between(from: &[NodeId], to: &[NodeId]) -> Self {
         Self { both_ways: true, ..Self::one_way(from, to) }
     }
 
-    pub fn pairs(&self) -> Vec<(NodeId, NodeId)> {
+    pub(crate) fn pairs(&self) -> Vec<(NodeId, NodeId)> {
         let mut pairs = Vec::new();
         for &from in &self.from {
             for &to in &self.to {
@@ -101,16 +101,16 @@ impl Links {
     }
 
     /// Returns the links on which one node sends.
-    pub fn of_sender(&self, node: NodeId) -> Self {
+    pub(crate) fn of_sender(&self, node: NodeId) -> Self {
         Self::one_way(&[node], if self.from.contains(&node) { &self.to } else { &self.from })
     }
 
-    pub fn contains(&self, from: NodeId, to: NodeId) -> bool {
+    pub(crate) fn contains(&self, from: NodeId, to: NodeId) -> bool {
         let has = |from, to| self.from.contains(&from) && self.to.contains(&to);
         has(from, to) || self.both_ways && has(to, from)
     }
 
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let (from, to) = (names(&self.from), names(&self.to));
         if self.both_ways {
             format!("between {from} and {to}")
@@ -121,7 +121,7 @@ impl Links {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LinkState {
+pub(crate) enum LinkState {
     /// New messages arrive. Those that were held back stay so.
     Open,
     Cut,
@@ -130,7 +130,7 @@ pub enum LinkState {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Speed {
+pub(crate) enum Speed {
     Stopped,
     Normal,
     Times(i32),

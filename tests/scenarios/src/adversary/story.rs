@@ -14,7 +14,7 @@ use std::fmt::Write;
 const MAX_CHARS: usize = 200;
 
 #[derive(Default)]
-pub struct Story {
+pub(crate) struct Story {
     /// Describes the cluster.
     setup: RefCell<String>,
     steps: RefCell<Vec<Numbered>>,
@@ -30,7 +30,7 @@ struct Line {
 }
 
 impl Story {
-    pub fn new(max_raft_state: Option<usize>) -> Self {
+    pub(crate) fn new(max_raft_state: Option<usize>) -> Self {
         let setup = match max_raft_state {
             Some(bytes) => format!("max_raft_state: {bytes}"),
             None => "no snapshots".to_string(),
@@ -38,33 +38,33 @@ impl Story {
         Self { setup: setup.into(), ..Self::default() }
     }
 
-    pub fn introduce(&self, role: &str, nodes: &[NodeId]) {
+    pub(crate) fn introduce(&self, role: &str, nodes: &[NodeId]) {
         let _ = write!(self.setup.borrow_mut(), "; {role}: {}", names(nodes));
     }
 
-    pub fn record(&self, step: &Numbered) {
+    pub(crate) fn record(&self, step: &Numbered) {
         self.steps.borrow_mut().push(step.clone());
     }
 
-    pub fn steps(&self) -> Vec<Numbered> {
+    pub(crate) fn steps(&self) -> Vec<Numbered> {
         self.steps.borrow().clone()
     }
 
     /// Adds a line, and returns its position.
-    pub fn tell(&self, world: &World<Node>, text: String) -> usize {
+    pub(crate) fn tell(&self, world: &World<Node>, text: String) -> usize {
         let mut lines = self.lines.borrow_mut();
         lines.push(Line { event: world.events(), at: world.now(), text, message: None });
         lines.len() - 1
     }
 
     /// Adds a line that ends with a message.
-    pub fn tell_message(&self, world: &World<Node>, text: String, message: AnyMessage) {
+    pub(crate) fn tell_message(&self, world: &World<Node>, text: String, message: AnyMessage) {
         let line = self.tell(world, text);
         self.lines.borrow_mut()[line].message = Some(message);
     }
 
     /// Tells how something that a node began in a line has ended: in that line if it is the last.
-    pub fn tell_end(&self, world: &World<Node>, line: usize, node: NodeId, end: &str) {
+    pub(crate) fn tell_end(&self, world: &World<Node>, line: usize, node: NodeId, end: &str) {
         if line + 1 == self.lines.borrow().len() {
             let _ = write!(self.lines.borrow_mut()[line].text, ", and {end}");
         } else {
@@ -73,7 +73,7 @@ impl Story {
     }
 
     /// Adds the lines to the failure and the trace of a run.
-    pub fn add_to(&self, report: &mut Report) {
+    pub(crate) fn add_to(&self, report: &mut Report) {
         let Err(failure) = &mut report.outcome else { return };
         if failure.property == NOT_WRITTEN {
             return;

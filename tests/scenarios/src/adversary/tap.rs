@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 /// Names a message in a way that survives the removal of other steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MessageId {
+pub(crate) struct MessageId {
     pub from: NodeId,
     pub to: NodeId,
     /// The number of the step during which it was sent.
@@ -19,14 +19,14 @@ pub struct MessageId {
     position: usize,
 }
 
-pub struct Sent {
+pub(crate) struct Sent {
     pub id: MessageId,
     pub at: SimTime,
     pub message: AnyMessage,
 }
 
 #[derive(Default)]
-pub struct Tap {
+pub(crate) struct Tap {
     /// The party of each node. Messages of nodes without one aren't kept.
     parties: Vec<Option<usize>>,
     /// The number of the current step.
@@ -37,7 +37,7 @@ pub struct Tap {
 }
 
 impl Tap {
-    pub fn new(parties: &[Vec<NodeId>]) -> Self {
+    pub(crate) fn new(parties: &[Vec<NodeId>]) -> Self {
         let mut tap = Self::default();
         for (party, nodes) in parties.iter().enumerate() {
             for node in nodes {
@@ -53,13 +53,13 @@ impl Tap {
         if node.index() < self.parties.len() { self.parties[node.index()] } else { None }
     }
 
-    pub fn begin_step(&self, number: u64) {
+    pub(crate) fn begin_step(&self, number: u64) {
         self.step.set(number);
         self.counts.borrow_mut().clear();
     }
 
     /// Returns a message, unless it wasn't sent because steps have been left out.
-    pub fn find(&self, id: MessageId) -> Option<AnyMessage> {
+    pub(crate) fn find(&self, id: MessageId) -> Option<AnyMessage> {
         let messages = self.messages.borrow();
         let start = messages.partition_point(|it| it.id.step < id.step);
         messages[start..].iter().find(|it| it.id == id).map(|it| it.message.clone())
@@ -74,7 +74,7 @@ impl Tap {
     }
 }
 
-pub struct Observer(pub Rc<Tap>);
+pub(crate) struct Observer(pub Rc<Tap>);
 
 impl StepObserver for Observer {
     fn after(&mut self, world: &World<Node>, from: NodeId) -> Outcome {

@@ -44,7 +44,7 @@ mod lab2 {
         }
 
         /// Returns the scenarios of the parts 2A to 2X, to test a Raft that wasn't written for lab
-        /// 2. It must only be safe and make progress. Added in version 0.8.0.
+        /// 2. It must only be safe and make progress.
         pub fn of_any_raft<R: raft::Consensus + 'static>() -> Self {
             Self::raft(RaftImpl::of_any::<R>())
         }
@@ -214,7 +214,7 @@ mod moves {
 }
 
 #[cfg(feature = "textbook")]
-pub mod textbook {
+pub(crate) mod textbook {
     use crate::catalogue::{Catalogue, Origin};
     use harness::{kv_cluster::KvImpl, raft_cluster::RaftImpl, shard_cluster::ShardImpl};
 
@@ -230,7 +230,7 @@ pub mod textbook {
 }
 
 #[cfg(all(feature = "lab2", feature = "lab3", feature = "lab4b"))]
-pub mod foreign {
+pub(crate) mod foreign {
     use crate::catalogue::Catalogue;
     use harness::{kv_cluster::KvImpl, raft_cluster::RaftImpl, shard_cluster::ShardImpl};
 
@@ -247,8 +247,8 @@ pub mod foreign {
 mod reference {
     use crate::catalogue::{Case, Catalogue};
     use crate::fuzz::{FuzzTarget, System};
-    use crate::scale::server;
-    use crate::suites::{self, part_server::groups};
+    use crate::store::{scale, suites::groups};
+    use crate::suites;
     use harness::internal::reference::kvsrv_solutions;
     use harness::kv_cluster::KvImpl;
     use harness::raft_cluster::RaftImpl;
@@ -270,8 +270,7 @@ mod reference {
                 .and(Self::new(
                     groups::scenarios().into_iter().map(|it| Case::of(it, ())).collect(),
                 ));
-            let measure =
-                |scale, seed| Ok((server::clients(scale), server::throughput(scale, seed)?));
+            let measure = |size, seed| Ok((scale::clients(size), scale::throughput(size, seed)?));
             Self { server: Some(measure), ..whole }
         }
     }

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 /// The kinds of faults that affect links between any two nodes, including clients and servers of
 /// different clusters.
-pub(super) const LINK_FAULTS: [FaultKind; 5] = [
+pub(crate) const LINK_FAULTS: [FaultKind; 5] = [
     FaultKind::Cut,
     FaultKind::Clog,
     FaultKind::Isolate,
@@ -85,7 +85,7 @@ impl FuzzCase {
     }
 
     /// Draws everything except the faults.
-    pub(super) fn without_faults(system: System, seed: u64, rng: &mut Rng) -> Self {
+    pub(crate) fn without_faults(system: System, seed: u64, rng: &mut Rng) -> Self {
         let (servers, groups, clients): (&[usize], Range<u64>, _) = match system {
             System::Raft => (&[1, 2, 3, 3, 3, 4, 5, 5, 5, 7], 0..1, 1..4),
             System::Kv => (&[1, 2, 3, 3, 3, 4, 5], 0..1, 1..6),
@@ -148,7 +148,7 @@ impl FuzzCase {
     }
 
     /// Draws how often faults of these kinds occur and how long they last, and then the faults.
-    pub(super) fn draw_faults(
+    pub(crate) fn draw_faults(
         &self,
         rng: &mut Rng,
         nodes: Vec<NodeId>,
@@ -170,14 +170,14 @@ impl FuzzCase {
     }
 
     /// Draws faults of the links between all nodes.
-    pub(super) fn draw_link_faults(&self, rng: &mut Rng) -> Vec<(SimTime, Fault)> {
+    pub(crate) fn draw_link_faults(&self, rng: &mut Rng) -> Vec<(SimTime, Fault)> {
         let (nodes, kinds) =
             ((0..self.nodes() as u16).map(NodeId::new), some_of(rng, &LINK_FAULTS));
         self.draw_faults(rng, nodes.collect(), kinds, self.nodes())
     }
 
     /// Changes all networks of the case, so that they deliver no message twice.
-    pub(super) fn remove_duplicates(&mut self) {
+    pub(crate) fn remove_duplicates(&mut self) {
         self.network.duplicate = Chance::NEVER;
         for (_, fault) in &mut self.faults.0 {
             if let Fault::Network(network) = fault {
@@ -188,7 +188,7 @@ impl FuzzCase {
 
     /// Draws lasting faults for up to `most` servers of a cluster: crashes, pauses, isolation, or
     /// isolation in one direction.
-    pub(super) fn draw_lasting_faults(
+    pub(crate) fn draw_lasting_faults(
         &self,
         rng: &mut Rng,
         cluster: usize,
@@ -222,12 +222,12 @@ impl FuzzCase {
 }
 
 /// In half of the cases, the other nodes notice a crash after a millisecond.
-pub(super) fn draw_crash_notice(rng: &mut Rng) -> Option<(SimTime, Fault)> {
+pub(crate) fn draw_crash_notice(rng: &mut Rng) -> Option<(SimTime, Fault)> {
     let after = Some(Duration::from_millis(1));
     rng.chance(1, 2).then_some((SimTime::ZERO, Fault::CrashNotice { after }))
 }
 
 /// Picks each kind with probability 1/2, because some bugs appear only when other faults are off.
-pub(super) fn some_of(rng: &mut Rng, kinds: &[FaultKind]) -> Vec<FaultKind> {
+pub(crate) fn some_of(rng: &mut Rng, kinds: &[FaultKind]) -> Vec<FaultKind> {
     kinds.iter().copied().filter(|_| rng.chance(1, 2)).collect()
 }

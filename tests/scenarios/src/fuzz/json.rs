@@ -125,11 +125,14 @@ pub(super) mod text {
     use std::fmt::Display;
     use std::str::FromStr;
 
-    pub fn serialize<T: Display, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<T: Display, S: Serializer>(
+        value: &T,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
         to.collect_str(value)
     }
 
-    pub fn deserialize<'de, T, D>(from: D) -> Result<T, D::Error>
+    pub(crate) fn deserialize<'de, T, D>(from: D) -> Result<T, D::Error>
     where
         T: FromStr<Err: Display>,
         D: Deserializer<'de>,
@@ -144,11 +147,11 @@ pub(super) mod plan {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};
 
-    pub fn serialize<S: Serializer>(plan: &Plan, to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(plan: &Plan, to: S) -> Result<S::Ok, S::Error> {
         to.collect_seq(plan.to_string().lines())
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Plan, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Plan, D::Error> {
         Vec::<String>::deserialize(from)?.join("\n").parse().map_err(Error::custom)
     }
 }
@@ -159,11 +162,11 @@ pub(super) mod lasting {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};
 
-    pub fn serialize<S: Serializer>(faults: &[Fault], to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(faults: &[Fault], to: S) -> Result<S::Ok, S::Error> {
         to.collect_seq(faults.iter().map(Fault::to_string))
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Fault>, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Fault>, D::Error> {
         let lines = Vec::<String>::deserialize(from)?;
         lines.iter().map(|line| line.parse().map_err(Error::custom)).collect()
     }
@@ -176,14 +179,14 @@ pub(super) mod reads {
     use serde::{Deserialize, Deserializer, Serializer};
 
     #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-    pub fn serialize<S: Serializer>(reads: &Reads, to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(reads: &Reads, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(match reads {
             Reads::Log => "log",
             Reads::Index => "index",
         })
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Reads, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Reads, D::Error> {
         match String::deserialize(from)?.as_str() {
             "log" => Ok(Reads::Log),
             "index" => Ok(Reads::Index),

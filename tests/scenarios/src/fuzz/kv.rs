@@ -11,14 +11,14 @@ use linearizability::KvOp;
 use std::cell::Cell;
 use std::rc::Rc;
 
-pub(super) fn run(kv: KvImpl, case: &FuzzCase, options: &Options) -> Report {
+pub(crate) fn run(kv: KvImpl, case: &FuzzCase, options: &Options) -> Report {
     let cluster = |options: &Options| {
         KvCluster::new(kv, setup(case, options), case.seed, options.trace.clone())
     };
     run_case(case.system.into(), case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
-pub(super) fn setup(case: &FuzzCase, options: &Options) -> Setup {
+pub(crate) fn setup(case: &FuzzCase, options: &Options) -> Setup {
     Setup {
         servers: case.servers,
         network: case.network.clone(),
@@ -37,7 +37,7 @@ async fn script(lab: KvLab, case: FuzzCase) -> Outcome {
 
 /// Starts clients that share the case's keys until they are told to stop. Half of their operations
 /// are writes, each with a different value.
-pub(super) fn start_clients<C: KvTestbed>(
+pub(crate) fn start_clients<C: KvTestbed>(
     lab: &Script<C>,
     case: &FuzzCase,
     clients: Vec<Client>,
@@ -69,7 +69,7 @@ pub(super) fn start_clients<C: KvTestbed>(
 }
 
 /// For each key, starts a new client that appends to the key and reads it.
-pub(super) fn use_all_keys<C: KvTestbed>(
+pub(crate) fn use_all_keys<C: KvTestbed>(
     lab: &Script<C>,
     case: &FuzzCase,
     new_client: fn(&Script<C>) -> Client,

@@ -57,7 +57,7 @@ impl Topic {
 
     /// Returns the `system` in the settings of a case. In a sharded store, the first group has the place of the shard master,
     /// and the server of configurations comes before the clients.
-    pub(super) fn system(self) -> System {
+    pub(crate) fn system(self) -> System {
         if self == Self::Moves { System::ShardKv } else { System::Kv }
     }
 

@@ -9,7 +9,7 @@ impl FuzzCase {
     /// Draws sequences of faults for a cluster: restarts of all servers at once, after which none
     /// of them knows what is committed, and servers that [stop hearing](deafen) the others. Each
     /// pattern is on with probability 1/4, and then occurs again and again.
-    pub(super) fn draw_patterns(&self, rng: &mut Rng, cluster: usize) -> Vec<(SimTime, Fault)> {
+    pub(crate) fn draw_patterns(&self, rng: &mut Rng, cluster: usize) -> Vec<(SimTime, Fault)> {
         let phase_end = SimTime::ZERO + self.fault_phase();
         let mut faults = Vec::new();
         for is_restart in [true, false] {

@@ -31,7 +31,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// Runs a case with the cluster and the script of its subject.
-pub(super) fn run_case<C: Testbed>(
+pub(crate) fn run_case<C: Testbed>(
     subject: Subject,
     case: &FuzzCase,
     options: &Options,
@@ -45,7 +45,7 @@ pub(super) fn run_case<C: Testbed>(
 }
 
 /// Injects each of the case's faults at its time. Returns at the end of the phase with faults.
-pub(super) async fn inject_faults<C: Testbed>(script: &Script<C>, case: &FuzzCase) {
+pub(crate) async fn inject_faults<C: Testbed>(script: &Script<C>, case: &FuzzCase) {
     script.inject_faults(&case.faults).await;
     let end = SimTime::ZERO + case.fault_phase();
     script.sleep(end.since(script.now())).await;
@@ -53,7 +53,7 @@ pub(super) async fn inject_faults<C: Testbed>(script: &Script<C>, case: &FuzzCas
 
 /// Ends all faults and starts the lasting ones. Returns each cluster's [healthy
 /// majority](healthy_majority).
-pub(super) fn recover<C: Testbed>(script: &Script<C>, case: &FuzzCase) -> Vec<Vec<NodeId>> {
+pub(crate) fn recover<C: Testbed>(script: &Script<C>, case: &FuzzCase) -> Vec<Vec<NodeId>> {
     script.end_faults(case.network.clone());
     for fault in &case.lasting_faults {
         script.world(|world| fault.apply(world));
@@ -86,7 +86,7 @@ fn healthy_majority<C: Testbed>(
 
 /// Waits until `is_done` returns true. Fails after the case's recovery limit, with a message that
 /// begins with `awaited`.
-pub(super) async fn wait_until<C: Testbed>(
+pub(crate) async fn wait_until<C: Testbed>(
     script: &Script<C>,
     case: &FuzzCase,
     awaited: &str,
@@ -105,7 +105,7 @@ pub(super) async fn wait_until<C: Testbed>(
 
 /// Runs both phases while `clients` work. After the faults, tells them to `stop` and starts
 /// `late_clients`. All clients must get their replies, unless a cluster has no healthy majority.
-pub(super) async fn run_phases<C: Testbed>(
+pub(crate) async fn run_phases<C: Testbed>(
     script: &Script<C>,
     case: &FuzzCase,
     stop: &Cell<bool>,
@@ -134,6 +134,6 @@ pub(super) async fn run_phases<C: Testbed>(
 }
 
 /// Returns a random pause between zero and twice the mean.
-pub(super) fn pause<C: Testbed>(script: &Script<C>, mean_ms: u64) -> Duration {
+pub(crate) fn pause<C: Testbed>(script: &Script<C>, mean_ms: u64) -> Duration {
     Duration::from_micros(script.below(mean_ms * 2_000 + 1))
 }

@@ -76,7 +76,7 @@ impl Subject {
     }
 
     /// Returns the `system` in the settings of a case.
-    pub(super) fn system(self) -> System {
+    pub(crate) fn system(self) -> System {
         match self {
             Self::Lab(system) => system,
             // Its only nodes are the servers.
@@ -179,7 +179,7 @@ impl AnyCase {
         Self { subject, settings, steps_during_sync: subject.is_server() }
     }
 
-    /// Draws a random case for the solutions of a catalogue. Added in version 0.6.0.
+    /// Draws a random case for the solutions of a catalogue.
     ///
     /// The chapters let a service propose each copy of a request. If Raft sent only a few entries
     /// in a round trip, such a log would grow faster than it is committed. So only the reference

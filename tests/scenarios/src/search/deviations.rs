@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 /// What happens to a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     Lose,
     Delay,
     /// It arrives again and again, so that it meets each later state.

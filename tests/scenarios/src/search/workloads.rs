@@ -15,7 +15,7 @@ const KEY: &str = "0";
 const OPERATIONS: u64 = 6;
 const PAUSE_MS: u64 = 350;
 
-pub async fn kv(lab: KvLab, run: Rc<Run>) -> Outcome {
+pub(crate) async fn kv(lab: KvLab, run: Rc<Run>) -> Outcome {
     let servers = lab.everyone().into_iter().map(|it| lab.id(it)).collect();
     let clients = [lab.client(), lab.client(), lab.client()];
     let tasks = share_key(&lab, clients).await;
@@ -25,7 +25,7 @@ pub async fn kv(lab: KvLab, run: Rc<Run>) -> Outcome {
 }
 
 /// The key's shard moves away and back, and then its group leaves.
-pub async fn shards(lab: ShardLab, run: Rc<Run>) -> Outcome {
+pub(crate) async fn shards(lab: ShardLab, run: Rc<Run>) -> Outcome {
     let (admin, shard) = (lab.admin(), shard_of(KEY, lab.shards().into()));
     lab.add_groups([100, 101]);
     lab.join(admin, &[100, 101]).await?;
@@ -70,7 +70,7 @@ async fn share_key<C: KvTestbed>(lab: &Script<C>, clients: [Client; 3]) -> Vec<T
 }
 
 /// One client only reads. Two others let a group each join, take a shard and leave.
-pub async fn master(lab: ShardLab, run: Rc<Run>) -> Outcome {
+pub(crate) async fn master(lab: ShardLab, run: Rc<Run>) -> Outcome {
     let admins = [lab.admin(), lab.admin(), lab.admin()];
     for admin in admins {
         lab.query(admin, None).await?;

@@ -15,14 +15,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// Tasks that run until they are told to stop.
-pub(super) struct Background<T> {
+pub(crate) struct Background<T> {
     stop: Rc<Cell<bool>>,
     tasks: Vec<Task<T>>,
 }
 
 impl<T: 'static> Background<T> {
     /// Starts a task for each item. A task must end soon after its second argument becomes true.
-    pub fn start<C: Testbed, I, F: Future<Output = T> + 'static>(
+    pub(crate) fn start<C: Testbed, I, F: Future<Output = T> + 'static>(
         lab: &Script<C>,
         items: impl IntoIterator<Item = I>,
         task: impl Fn(I, Rc<Cell<bool>>) -> F,
@@ -34,13 +34,13 @@ impl<T: 'static> Background<T> {
     }
 
     /// Tells the tasks to stop, and returns how many haven't ended.
-    pub fn still_running(&self) -> usize {
+    pub(crate) fn still_running(&self) -> usize {
         self.stop.set(true);
         self.tasks.iter().filter(|task| !task.is_finished()).count()
     }
 
     /// Stops all tasks and returns their results.
-    pub async fn stop(self) -> Vec<T> {
+    pub(crate) async fn stop(self) -> Vec<T> {
         self.stop.set(true);
         let mut results = Vec::new();
         for task in self.tasks {
@@ -51,7 +51,7 @@ impl<T: 'static> Background<T> {
 }
 
 /// Starts a task for each item, and waits for the tasks in order. Returns at the first one that has failed.
-pub(super) async fn concurrently<C: Testbed, I, F: Future<Output = Outcome> + 'static>(
+pub(crate) async fn concurrently<C: Testbed, I, F: Future<Output = Outcome> + 'static>(
     lab: &Script<C>,
     items: impl IntoIterator<Item = I>,
     task: impl Fn(Script<C>, I) -> F,
@@ -64,14 +64,14 @@ pub(super) async fn concurrently<C: Testbed, I, F: Future<Output = Outcome> + 's
 }
 
 /// Cuts the links from some nodes to others, or mends them, in this direction only.
-pub(super) fn set_links<C: Testbed>(lab: &Script<C>, from: &[NodeId], to: &[NodeId], are_up: bool) {
+pub(crate) fn set_links<C: Testbed>(lab: &Script<C>, from: &[NodeId], to: &[NodeId], are_up: bool) {
     for (&from, &to) in from.iter().flat_map(|from| to.iter().map(move |to| (from, to))) {
         lab.world(|world| if are_up { world.mend(from, to) } else { world.cut(from, to) });
     }
 }
 
 /// Restarts servers so that none leads, and keeps them apart until the world is healed. They still answer clients.
-pub(super) fn prevent_leaders<C: Testbed>(lab: &Script<C>, servers: &[NodeId]) {
+pub(crate) fn prevent_leaders<C: Testbed>(lab: &Script<C>, servers: &[NodeId]) {
     let apart: Vec<_> = servers.iter().map(|server| vec![*server]).collect();
     lab.world(|world| world.partition(&apart));
     for &server in servers {
@@ -80,12 +80,12 @@ pub(super) fn prevent_leaders<C: Testbed>(lab: &Script<C>, servers: &[NodeId]) {
 }
 
 /// Waits until a client that limits its attempts would have given up: for 400 of its requests, or for half a minute.
-pub(super) async fn outlast<C: Testbed>(lab: &Script<C>, client: NodeId) {
+pub(crate) async fn outlast<C: Testbed>(lab: &Script<C>, client: NodeId) {
     outlast_within(lab, client, 30_000).await;
 }
 
 /// Does what [`outlast`] does for a client without replies, whose attempts may take a second each.
-pub(super) async fn outlast_timeouts<C: Testbed>(lab: &Script<C>, client: NodeId) {
+pub(crate) async fn outlast_timeouts<C: Testbed>(lab: &Script<C>, client: NodeId) {
     outlast_within(lab, client, 120_000).await;
 }
 
@@ -101,7 +101,7 @@ async fn outlast_within<C: Testbed>(lab: &Script<C>, client: NodeId, limit_ms: u
 
 /// Executes random operations on the keys `0..keys` until told to stop: 50 % appends, 5 % puts and
 /// 45 % gets.
-pub(super) async fn use_random_keys<C: KvTestbed>(
+pub(crate) async fn use_random_keys<C: KvTestbed>(
     lab: Script<C>,
     client: Client,
     keys: u64,
@@ -121,7 +121,7 @@ pub(super) async fn use_random_keys<C: KvTestbed>(
 }
 
 /// Appends to each of the keys `0..keys` and reads it.
-pub(super) async fn use_every_key<C: KvTestbed>(lab: &Script<C>, client: Client, keys: u64) {
+pub(crate) async fn use_every_key<C: KvTestbed>(lab: &Script<C>, client: Client, keys: u64) {
     for key in 0..keys {
         lab.append(client, key.to_string(), token(client.number, key)).await;
         lab.get(client, key.to_string()).await;
@@ -129,7 +129,7 @@ pub(super) async fn use_every_key<C: KvTestbed>(lab: &Script<C>, client: Client,
 }
 
 /// Ends all faults, makes the network reliable, and restarts those of the servers that are down.
-pub(super) fn repair<C: KvTestbed>(lab: &Script<C>, servers: &[NodeId]) {
+pub(crate) fn repair<C: KvTestbed>(lab: &Script<C>, servers: &[NodeId]) {
     lab.world(|world| {
         world.set_network(Network::reliable());
         world.heal();
@@ -150,24 +150,24 @@ pub(super) fn repair<C: KvTestbed>(lab: &Script<C>, servers: &[NodeId]) {
 }
 
 /// Crashes all servers, and restarts them after a pause.
-pub(super) async fn restart_all(lab: &KvLab, pause_ms: u64) {
+pub(crate) async fn restart_all(lab: &KvLab, pause_ms: u64) {
     lab.everyone().into_iter().for_each(|server| lab.crash(server));
     lab.sleep_ms(pause_ms).await;
     lab.everyone().into_iter().for_each(|server| lab.restart(server));
 }
 
 /// Connects these servers, one after the other.
-pub(super) fn connect(lab: &RaftLab, servers: impl IntoIterator<Item = usize>) {
+pub(crate) fn connect(lab: &RaftLab, servers: impl IntoIterator<Item = usize>) {
     servers.into_iter().for_each(|server| lab.connect(server));
 }
 
 /// Disconnects these servers, one after the other.
-pub(super) fn disconnect(lab: &RaftLab, servers: impl IntoIterator<Item = usize>) {
+pub(crate) fn disconnect(lab: &RaftLab, servers: impl IntoIterator<Item = usize>) {
     servers.into_iter().for_each(|server| lab.disconnect(server));
 }
 
 /// Proposes random commands one after the other, and waits until this many servers have applied each.
-pub(super) async fn agree_on(lab: &RaftLab, commands: u64, servers: usize) -> Outcome {
+pub(crate) async fn agree_on(lab: &RaftLab, commands: u64, servers: usize) -> Outcome {
     for _ in 0..commands {
         lab.one_random(servers, Retry::Yes).await?;
     }
@@ -175,7 +175,7 @@ pub(super) async fn agree_on(lab: &RaftLab, commands: u64, servers: usize) -> Ou
 }
 
 /// Returns the highest index that a server has applied, or has in its log.
-pub(super) fn last_index(lab: &RaftLab) -> u64 {
+pub(crate) fn last_index(lab: &RaftLab) -> u64 {
     let mut last = lab.cluster().highest_applied();
     for server in 0..lab.servers() {
         if let Some(status) = lab.status(server) {
@@ -186,7 +186,7 @@ pub(super) fn last_index(lab: &RaftLab) -> u64 {
 }
 
 /// Restarts the servers that are down, and connects all servers.
-pub(super) fn revive_all(lab: &RaftLab) {
+pub(crate) fn revive_all(lab: &RaftLab) {
     for server in 0..lab.servers() {
         if !lab.is_up(server) {
             lab.restart(server);
@@ -196,7 +196,7 @@ pub(super) fn revive_all(lab: &RaftLab) {
 }
 
 /// Fails unless the final log has all commands that clients saw committed.
-pub(super) fn check_kept(seen: &[Vec<u8>], log: &[Vec<u8>]) -> Outcome {
+pub(crate) fn check_kept(seen: &[Vec<u8>], log: &[Vec<u8>]) -> Outcome {
     for command in seen {
         ensure!(
             log.contains(command),

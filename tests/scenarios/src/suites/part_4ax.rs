@@ -1,5 +1,4 @@
-//! Part 4ax, beyond the labs: each rule of the chapter about the shard master. Added in version
-//! 0.6.0.
+//! Part 4ax, beyond the labs: each rule of the chapter about the shard master.
 
 pub(super) mod requests;
 mod rules;

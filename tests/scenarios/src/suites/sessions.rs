@@ -29,7 +29,7 @@ pub(super) struct Store<C> {
 }
 
 impl<C: KvTestbed> Store<C> {
-    pub fn new(
+    pub(crate) fn new(
         lab: &Script<C>,
         add_client: fn(&Script<C>) -> Client,
         servers: Vec<NodeId>,
@@ -42,12 +42,12 @@ impl<C: KvTestbed> Store<C> {
     }
 
     /// Starts an operation in the background.
-    pub fn start(&self, client: Client, op: KvOp) -> Task<String> {
+    pub(crate) fn start(&self, client: Client, op: KvOp) -> Task<String> {
         self.lab.fork(|lab| async move { lab.call(client, op).await })
     }
 
     /// Lets the servers execute an operation, but loses their replies. The client stays cut off.
-    pub async fn lose_reply(&self, client: Client, op: KvOp) -> Outcome<Task<String>> {
+    pub(crate) async fn lose_reply(&self, client: Client, op: KvOp) -> Outcome<Task<String>> {
         let lab = &self.lab;
         let (KvOp::Get { key } | KvOp::Put { key, .. } | KvOp::Append { key, .. }) = &op;
         // This read tells the client which server leads.

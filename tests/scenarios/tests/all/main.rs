@@ -1,5 +1,7 @@
 //! Tests of the scenarios and of fuzzing, with the reference implementation.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod adversary;
 mod catalogue;
 mod checks;

@@ -9,7 +9,7 @@ const WITH_PARSER: [(&str, &str); 10] = [
     ("exhaustive", "tests/exhaustive/src/main.rs"),
     ("grader", "tests/grader/src/cli/arguments.rs"),
     ("handout", "tests/handout/src/main.rs"),
-    ("kvraft", "kvraft/server/src/cli/main.rs"),
+    ("kvraft", "kvraft/server/src/cli.rs"),
     ("lab", "tests/lab/src/cli.rs"),
     ("mutants", "tests/mutants/src/main.rs"),
     ("playground", "tests/playground/src/main.rs"),

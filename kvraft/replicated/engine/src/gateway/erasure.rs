@@ -8,7 +8,6 @@ use raft::beyond::Extensions;
 /// How many results one call asks the cluster to forget.
 const MAX_FORGOTTEN: usize = 1_000;
 
-#[doc(hidden)]
 impl<S: Hosted, R: Extensions> Gateway<S, R> {
     /// Drops the entries that the snapshot covers, and all parts except its own, and lets the disk
     /// [erase](labrpc::Persister::erase) them. Does nothing unless the server

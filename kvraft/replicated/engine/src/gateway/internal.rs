@@ -12,7 +12,6 @@ use labrpc::{Instant, NodeId};
 use raft::beyond::Extensions;
 use std::time::Duration;
 
-#[doc(hidden)]
 impl<S: Hosted, R: Extensions> Gateway<S, R> {
     // ---- membership changes ------------------------------------------------------------------
 

@@ -11,7 +11,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 
 /// How long to wait for a reply before the request is sent again. Each MiB of the request adds this
 /// time once more, here and to [`ANSWER_LIMIT`], because a link may be slow.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// For how long the link to the leader counts as busy after a [`SlowAnswer`].
 const BUSY_TIME: Duration = Duration::from_secs(1);
@@ -33,7 +33,7 @@ const LONG_ANSWER: usize = 64 << 10;
 ///
 /// Recordings contain it without the names of the fields, so these keep their types and order.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Pending<O> {
+pub(crate) struct Pending<O> {
     /// This includes [`SessionId::since`](crate::SessionId::since), which must stay the same
     /// when the request is repeated.
     pub op: OnceOp<O>,
@@ -79,7 +79,7 @@ struct Copies {
 /// An answer that shows that the link to the leader is busy, but makes progress. Later requests may
 /// wait behind others on that link, and copies of them would make that worse.
 #[derive(Clone, Copy, Debug)]
-pub struct SlowAnswer {
+pub(crate) struct SlowAnswer {
     at: Instant,
     /// When its operation had begun.
     started: Instant,
@@ -88,13 +88,13 @@ pub struct SlowAnswer {
 impl SlowAnswer {
     /// Returns whether the link still counts as busy.
     #[inline]
-    pub fn is_recent(self, now: Instant) -> bool {
+    pub(crate) fn is_recent(self, now: Instant) -> bool {
         now < self.at + BUSY_TIME
     }
 }
 
 impl<O: Serialize> Pending<O> {
-    pub fn new(op: OnceOp<O>, now: Instant) -> Self {
+    pub(crate) fn new(op: OnceOp<O>, now: Instant) -> Self {
         let mebibytes = (labgob::encoded_len(&op.op) >> 20) as u32;
         Self {
             op,
@@ -111,36 +111,36 @@ impl<O: Serialize> Pending<O> {
     }
 
     /// Returns whether the request is on its way to the present leader.
-    pub fn is_sent(&self) -> bool {
+    pub(crate) fn is_sent(&self) -> bool {
         self.is_sent
     }
 
     /// Returns how often the request has been sent.
-    pub fn requests(&self) -> u32 {
+    pub(crate) fn requests(&self) -> u32 {
         self.requests
     }
 
     /// Returns whether no copy of the request can have a result. The copies of a read may share
     /// one answer.
-    pub fn is_void(&self, is_read: fn(&O) -> bool) -> bool {
+    pub(crate) fn is_void(&self, is_read: fn(&O) -> bool) -> bool {
         self.copies.void >= self.requests || self.copies.void > 0 && is_read(&self.op.op)
     }
 
-    pub fn on_sent(&mut self) {
+    pub(crate) fn on_sent(&mut self) {
         self.is_sent = true;
         self.timeouts_left = self.mebibytes;
         self.requests += 1;
     }
 
     /// Notes that the request must be sent again, and that its earlier copies may get no answer.
-    pub fn on_lost(&mut self) {
+    pub(crate) fn on_lost(&mut self) {
         self.is_sent = false;
         self.copies.is_in_doubt |= self.copies.void < self.requests;
     }
 
     /// Takes the answer to one copy. Returns the outcome, unless the operation goes on.
     #[inline]
-    pub fn on_answer<T>(
+    pub(crate) fn on_answer<T>(
         &mut self,
         from: NodeId,
         answer: Answer<Result<T, NoAnswer>>,
@@ -179,18 +179,18 @@ impl<O: Serialize> Pending<O> {
     }
 
     /// Returns the outcome of a refused request whose other copies have got no answer in time.
-    pub fn fallback(&self, now: Instant) -> Option<NoAnswer> {
+    pub(crate) fn fallback(&self, now: Instant) -> Option<NoAnswer> {
         let (deadline, why) = self.copies.fallback?;
         (now >= deadline).then_some(why)
     }
 
     /// Returns whether its next steps depend only on what a recording has.
-    pub fn can_resume(&self) -> bool {
+    pub(crate) fn can_resume(&self) -> bool {
         self.copies == Copies::default() && !self.is_expired && !self.is_withdrawn
     }
 
     /// Notes that [`REQUEST_TIMEOUT`] has passed once more without a reply.
-    pub fn on_timeout(&mut self) {
+    pub(crate) fn on_timeout(&mut self) {
         self.busy_timeouts = 0;
         if self.timeouts_left > 0 {
             self.timeouts_left -= 1;
@@ -200,7 +200,7 @@ impl<O: Serialize> Pending<O> {
     }
 
     /// Notes that a timeout has passed while the cluster was busy. That time doesn't count.
-    pub fn on_busy_timeout(&mut self, now: Instant, is_passed_over: bool) {
+    pub(crate) fn on_busy_timeout(&mut self, now: Instant, is_passed_over: bool) {
         self.started = now;
         let is_vain = mem::take(&mut self.copies.is_declined) || !self.is_sent && is_passed_over;
         self.copies.vain_timeouts += u32::from(is_vain);
@@ -221,24 +221,28 @@ impl<O: Serialize> Pending<O> {
     }
 
     /// Returns whether long work can be the reason why the operation has no outcome yet.
-    pub fn may_be_delayed(&self) -> bool {
+    pub(crate) fn may_be_delayed(&self) -> bool {
         self.busy_timeouts < MAX_BUSY_TIMEOUTS && self.copies.vain_timeouts < MAX_VAIN_TIMEOUTS
     }
 
     /// Returns whether the operation has taken so long that its client should be told.
-    pub fn is_overdue(&self, now: Instant) -> bool {
+    pub(crate) fn is_overdue(&self, now: Instant) -> bool {
         let mebibytes_sent = if self.requests > 0 { self.mebibytes } else { 0 };
         now.since(self.started) >= ANSWER_LIMIT + REQUEST_TIMEOUT * mebibytes_sent
     }
 
     /// Returns whether the request seems to wait for its turn on a busy link. If an operation that
     /// began later has been answered, it is lost instead.
-    pub fn is_queued_behind(&self, answer: SlowAnswer, now: Instant) -> bool {
+    pub(crate) fn is_queued_behind(&self, answer: SlowAnswer, now: Instant) -> bool {
         self.is_sent && answer.is_recent(now) && answer.started <= self.started
     }
 
     /// Returns the answer that comes `now`, if it shows a busy link.
-    pub fn slow_answer<T: Serialize>(&self, reply: Option<&T>, now: Instant) -> Option<SlowAnswer> {
+    pub(crate) fn slow_answer<T: Serialize>(
+        &self,
+        reply: Option<&T>,
+        now: Instant,
+    ) -> Option<SlowAnswer> {
         if now.since(self.started) < REQUEST_TIMEOUT / 2 {
             return None;
         }

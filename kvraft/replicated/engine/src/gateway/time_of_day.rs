@@ -16,7 +16,6 @@ pub(super) enum TimeCall<O> {
     Tell(O),
 }
 
-#[doc(hidden)]
 impl<S: Hosted, R: Extensions> Gateway<S, R> {
     /// Promises that the driver calls [`tell_time_of_day`](Self::tell_time_of_day) when the server
     /// [waits](crate::Server::waits_for_time_of_day) for that.

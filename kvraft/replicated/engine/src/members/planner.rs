@@ -24,7 +24,7 @@ use std::time::Duration;
 const TRANSFER_PAUSE: u32 = 4;
 
 /// What a leader does next.
-pub enum Step {
+pub(crate) enum Step {
     /// Asks Raft to change the membership.
     Change(Change),
     /// Begins to let another server lead.
@@ -34,7 +34,7 @@ pub enum Step {
 }
 
 /// What a leader does about a request.
-pub enum Decision {
+pub(crate) enum Decision {
     /// Answers that the request is done, for this server.
     Done(NodeId),
     Refuse(RefusalReason),
@@ -42,7 +42,7 @@ pub enum Decision {
 }
 
 /// What a leader knows at the moment in which it chooses a [`Step`].
-pub struct Planner<'a> {
+pub(crate) struct Planner<'a> {
     pub me: NodeId,
     pub now: Instant,
     pub term: Term,
@@ -77,14 +77,14 @@ struct Occupants {
 }
 
 /// Returns the members that were added, each with its note.
-pub fn added_servers(list: &Members) -> impl Iterator<Item = (&Member, AddedServer)> {
+pub(crate) fn added_servers(list: &Members) -> impl Iterator<Item = (&Member, AddedServer)> {
     list.servers.iter().filter_map(|member| Some((member, AddedServer::of(member)?)))
 }
 
 // ---- the requests of operators --------------------------------------------------------------
 
 impl Planner<'_> {
-    pub fn on_request(&mut self, token: u64, request: ChangeRequest) -> Decision {
+    pub(crate) fn on_request(&mut self, token: u64, request: ChangeRequest) -> Decision {
         match request {
             ChangeRequest::Add { address, replaces, founder } => {
                 self.on_add(AddedServer { address, replaces, token }, founder)
@@ -199,7 +199,7 @@ impl Planner<'_> {
 
 impl Planner<'_> {
     /// Returns the next step for an added server, or `None` if it has taken its place.
-    pub fn on_added(&mut self, member: &Member, added: &AddedServer) -> Option<Step> {
+    pub(crate) fn on_added(&mut self, member: &Member, added: &AddedServer) -> Option<Step> {
         let old = added.replaces.filter(|old| self.list.is_voter(*old));
         if !member.is_voter {
             return Some(self.promote(member.id, added, old));

@@ -24,7 +24,7 @@ const IS_DIGEST: u64 = 1 << 63;
 
 /// What [`Once`](super::Once) remembers, and saves in snapshots.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Memory<T> {
+pub(crate) struct Memory<T> {
     /// How many writes have been done.
     pub writes: u64,
     /// The number of each session's latest operation.
@@ -68,22 +68,22 @@ impl<T> Default for Recent<T> {
 
 impl<T: Clone + Serialize> Memory<T> {
     /// Begins after this many writes, whose sessions are all dropped.
-    pub fn after(writes: u64) -> Self {
+    pub(crate) fn after(writes: u64) -> Self {
         let (latest, results) = (Recent::default(), Recent::default());
         Self { writes, latest, newer_since: writes, dropped: writes, results, size: 0 }
     }
 
     /// Returns how many sessions have written since the last ones were dropped.
-    pub fn newer_sessions(&self) -> usize {
+    pub(crate) fn newer_sessions(&self) -> usize {
         self.latest.newer.len()
     }
 
-    pub fn latest_number(&self, client: ClientId) -> Option<Seq> {
+    pub(crate) fn latest_number(&self, client: ClientId) -> Option<Seq> {
         self.latest.get(client).copied()
     }
 
     /// Computes the size after decoding.
-    pub fn measure(&mut self) {
+    pub(crate) fn measure(&mut self) {
         let results = self.results.newer.iter().filter(|(client, (seq, _))| {
             *seq < Seq::new(IS_DIGEST) || self.latest.get(**client) == Some(seq)
         });
@@ -95,13 +95,13 @@ impl<T: Clone + Serialize> Memory<T> {
     /// It stands among the results, as that of a session which doesn't exist. So version 0.4.0 can
     /// read the snapshot. Replicas needn't agree on digests, because no result decides whether an
     /// operation is done.
-    pub fn remember_digest(&mut self, client: ClientId, digest: u64, details: T) {
+    pub(crate) fn remember_digest(&mut self, client: ClientId, digest: u64, details: T) {
         let entry = self.results.newer.entry(ClientId::new(!client.get()));
         entry.or_insert((Seq::new(digest | IS_DIGEST), details));
     }
 
     /// Returns whether a session is known to have begun with another operation.
-    pub fn has_other_identity(&self, client: ClientId, identity: &Identity<T>) -> bool {
+    pub(crate) fn has_other_identity(&self, client: ClientId, identity: &Identity<T>) -> bool {
         let stored = self.results.get(ClientId::new(!client.get()));
         stored.is_some_and(|(digest, details)| {
             let is_other = *digest != Seq::new(identity.digest | IS_DIGEST)
@@ -112,7 +112,7 @@ impl<T: Clone + Serialize> Memory<T> {
 
     /// Returns the answer to a write that has been done, or may have been. Returns `None` if the
     /// write is new.
-    pub fn answer(&self, session: SessionId, seq: Seq) -> Option<Result<T, NoAnswer>> {
+    pub(crate) fn answer(&self, session: SessionId, seq: Seq) -> Option<Result<T, NoAnswer>> {
         match self.latest.get(session.client) {
             // A session that began after more writes than this cluster has done is from another
             // cluster.
@@ -127,7 +127,7 @@ impl<T: Clone + Serialize> Memory<T> {
         }
     }
 
-    pub fn remember(
+    pub(crate) fn remember(
         &mut self,
         client: ClientId,
         seq: Seq,
@@ -154,14 +154,14 @@ impl<T: Clone + Serialize> Memory<T> {
     }
 
     /// Returns the number of a session's earliest result that is more than a status.
-    pub fn result_with_data(&self, client: ClientId) -> Option<Seq> {
+    pub(crate) fn result_with_data(&self, client: ClientId) -> Option<Seq> {
         let results = [&self.results.older, &self.results.newer].map(|it| it.get(&client));
         let (seq, _) = results.into_iter().flatten().find(|(_, result)| can_have_data(result))?;
         Some(*seq)
     }
 
     /// Drops the results of a session's operations up to `seq`.
-    pub fn forget(&mut self, client: ClientId, seq: Seq) {
+    pub(crate) fn forget(&mut self, client: ClientId, seq: Seq) {
         let is_meant = |(of, _): &(Seq, T)| *of <= seq;
         if self.results.older.get(&client).is_some_and(is_meant) {
             self.results.older.remove(&client);
@@ -193,7 +193,7 @@ impl<T: Clone + Serialize> Memory<T> {
     }
 }
 
-pub fn can_have_data<T: Serialize>(result: &T) -> bool {
+pub(crate) fn can_have_data<T: Serialize>(result: &T) -> bool {
     labgob::encoded_len(result) > MAX_STATUS
 }
 

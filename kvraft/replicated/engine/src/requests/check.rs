@@ -6,7 +6,7 @@ use raft::{Index, Term};
 
 impl<S: Hosted> Requests<S> {
     /// Panics if an invariant is violated. It looks at every request, so it is for simulations.
-    pub fn check(&self, leading_term: Option<Term>, applied: Index, may_hold: bool) {
+    pub(crate) fn check(&self, leading_term: Option<Term>, applied: Index, may_hold: bool) {
         assert!(
             leading_term.is_some() || self.copies.is_empty() && self.turns.is_idle(),
             "a follower keeps {self:?}"

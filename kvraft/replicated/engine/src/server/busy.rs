@@ -36,7 +36,7 @@ pub(super) struct Busy {
 impl Busy {
     /// Returns whether this server or another one has been busy just now.
     #[inline]
-    pub fn is_recent(&self, now: Instant) -> bool {
+    pub(crate) fn is_recent(&self, now: Instant) -> bool {
         self.seen_at.is_some_and(|at| now < at + BUSY_TIME)
     }
 }

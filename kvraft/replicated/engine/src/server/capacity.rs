@@ -37,7 +37,7 @@ struct Capacity {
 impl Capacities {
     /// Returns whether no disk is known to be small.
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.own.is_none() && self.others.is_empty()
     }
 }

@@ -32,21 +32,18 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
     }
 
     /// Returns false while the server works on a snapshot, or keeps data for one that catches up.
-    #[doc(hidden)]
     pub fn can_erase(&self) -> bool {
         self.parts.is_idle() && self.parts.retention.is_empty() && !self.has_stopped()
     }
 
     /// Returns the last entry that may have changed the state, and so may have deleted something.
     /// A tick counts only if it has changed the [size](Hosted::state_bytes) of the state.
-    #[doc(hidden)]
     #[inline]
     pub fn last_change(&self) -> Index {
         self.parts.last_change
     }
 
     /// Returns the last entry that the snapshot in parts covers.
-    #[doc(hidden)]
     #[inline]
     pub fn last_saved(&self) -> Index {
         self.parts.up_to

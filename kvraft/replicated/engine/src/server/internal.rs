@@ -12,7 +12,6 @@ use raft::{Index, Members};
 /// On a server with few writes, the size limit of the log is divided by this.
 const SHORTER_WHEN_QUIET: usize = 16;
 
-#[doc(hidden)]
 impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns the latest membership, or `None` if it has never changed.
     pub fn members(&self) -> Option<&Members> {
@@ -137,7 +136,6 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
     }
 }
 
-#[doc(hidden)]
 impl<S: Hosted, R: Extensions> Server<Once<S>, R> {
     /// Returns the operations that can run now. Their results must reach
     /// [`finish_execution`](crate::Gateway::finish_execution) before the next message or

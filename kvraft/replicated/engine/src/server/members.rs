@@ -31,7 +31,7 @@ pub(crate) enum Control {
 }
 
 impl Control {
-    pub fn send<M, O, T>(&self, cx: &mut Context<'_, Message<M, O, T>>, to: NodeId) {
+    pub(crate) fn send<M, O, T>(&self, cx: &mut Context<'_, Message<M, O, T>>, to: NodeId) {
         cx.send(to, Message::Part(PartMessage::from_control(self)));
     }
 }

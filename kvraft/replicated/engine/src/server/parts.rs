@@ -215,7 +215,7 @@ impl Work {
 }
 
 impl Parts {
-    pub fn new(me: NodeId) -> Self {
+    pub(crate) fn new(me: NodeId) -> Self {
         Self {
             current: None,
             up_to: Index::BEFORE_FIRST,
@@ -241,21 +241,21 @@ impl Parts {
     }
 
     /// Makes a limit a little lower for each [turn](TURNS).
-    pub fn in_turn(&self, limit: usize) -> usize {
+    pub(crate) fn in_turn(&self, limit: usize) -> usize {
         limit - limit / (2 * TURNS) * self.turn
     }
 
-    pub fn is_loading(&self) -> bool {
+    pub(crate) fn is_loading(&self) -> bool {
         self.lost_at.is_some() || matches!(self.work, Some(Work::Loading { .. }))
     }
 
     /// Returns whether the parts of Raft's snapshot are on the disk, and none are saved, loaded or
     /// fetched.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.work.is_none() && self.lost_at.is_none() && self.replaced.is_none()
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         (self.work.is_some() || self.lost_at.is_some()).then_some(self.next_at)
     }
 }

@@ -88,12 +88,12 @@ impl Recovery {
 
 impl RollCall {
     /// Returns whether no later step depends on a roll call.
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.recovery.is_none() && self.answers.is_empty()
     }
 
     #[inline]
-    pub fn forget_old_answers(&mut self, now: Instant) {
+    pub(crate) fn forget_old_answers(&mut self, now: Instant) {
         if !self.answers.is_empty() {
             self.answers.retain(|_, answer| now < answer.until);
         }
@@ -101,7 +101,7 @@ impl RollCall {
 
     /// Returns whether a request must be dropped, because its gateway has given it up.
     #[inline]
-    pub fn drops<O>(&mut self, kept: &Kept<O>, now: Instant) -> bool {
+    pub(crate) fn drops<O>(&mut self, kept: &Kept<O>, now: Instant) -> bool {
         let Some(answer) = self.answers.get_mut(&kept.node) else { return false };
         let first_wanted = answer.first_wanted.get(&kept.request.client);
         let is_given_up = first_wanted.is_some_and(|first| kept.request.seq < *first);
@@ -115,13 +115,13 @@ impl RollCall {
     /// Returns whether no kept request may start. If only those of one gateway waited, the long
     /// scripts of another one could keep them out for ever.
     #[inline]
-    pub fn holds_requests(&self) -> bool {
+    pub(crate) fn holds_requests(&self) -> bool {
         self.recovery.as_ref().is_some_and(Recovery::lacks_answer)
     }
 
     /// Notes a request that changes the state, or may take long.
     #[inline]
-    pub fn on_request(&mut self, gateway: NodeId) {
+    pub(crate) fn on_request(&mut self, gateway: NodeId) {
         if let Some(recovery) = &mut self.recovery {
             recovery.gateways.entry(gateway).or_insert(Progress::ToAsk);
         }

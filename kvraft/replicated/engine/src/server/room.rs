@@ -55,7 +55,7 @@ pub(super) struct Room {
 }
 
 impl Room {
-    pub fn new(me: NodeId, servers: &[NodeId]) -> Self {
+    pub(crate) fn new(me: NodeId, servers: &[NodeId]) -> Self {
         Self {
             others: servers.iter().copied().filter(|&server| server != me).collect(),
             notices: LiteMap::new(),
@@ -68,30 +68,30 @@ impl Room {
     }
 
     /// Returns whether this server leads, but waits for a server with room to take over.
-    pub fn transfers_leadership(&self) -> bool {
+    pub(crate) fn transfers_leadership(&self) -> bool {
         self.transfers_leadership
     }
 
     /// Returns whether this server had no room in its last step.
-    pub fn is_disk_full(&self) -> bool {
+    pub(crate) fn is_disk_full(&self) -> bool {
         self.next_notice > Instant::ZERO
     }
 
-    pub fn others(&self) -> &[NodeId] {
+    pub(crate) fn others(&self) -> &[NodeId] {
         &self.others
     }
 
-    pub fn set_others(&mut self, voters: Vec<NodeId>) {
+    pub(crate) fn set_others(&mut self, voters: Vec<NodeId>) {
         self.others = voters;
     }
 
     /// Returns whether a majority of the servers has room.
-    pub fn majority_has_room(&self, now: Instant, disk: &dyn Persister) -> bool {
+    pub(crate) fn majority_has_room(&self, now: Instant, disk: &dyn Persister) -> bool {
         self.majority_can_store(now, disk.has_room(), |_| true)
     }
 
     /// Returns whether a majority has room, if only the others that keep up count.
-    pub fn majority_can_store(
+    pub(crate) fn majority_can_store(
         &self,
         now: Instant,
         has_own_room: bool,
@@ -107,18 +107,18 @@ impl Room {
     }
 
     /// Returns the other voters, as a server sees them that has led since `leading_since`.
-    pub fn voters(&self, leading_since: Instant, now: Instant) -> Voters<'_> {
+    pub(crate) fn voters(&self, leading_since: Instant, now: Instant) -> Voters<'_> {
         Voters { others: &self.others, heard: &self.heard, leading_since, now }
     }
 
     /// Notes that another server has answered. One that only sends requests may hear nothing, and
     /// can't store anything.
-    pub fn on_reply(&mut self, from: NodeId, now: Instant) {
+    pub(crate) fn on_reply(&mut self, from: NodeId, now: Instant) {
         self.heard.insert(from, now);
     }
 
     /// Makes the time between two moments not count towards the silence of the others.
-    pub fn skip_time(&mut self, from: Instant, to: Instant) {
+    pub(crate) fn skip_time(&mut self, from: Instant, to: Instant) {
         for (_, at) in self.heard.iter_mut().chain(self.notices.iter_mut()) {
             *at = to.min(*at + to.since(from));
         }

@@ -24,7 +24,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// When a leader tells its service the time.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Ticks {
+pub(crate) struct Ticks {
     /// When the last tick was proposed.
     #[serde(with = "times")]
     told_at: Option<Instant>,

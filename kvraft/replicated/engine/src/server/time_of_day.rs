@@ -19,7 +19,7 @@ use raft::beyond::Extensions;
 
 /// Whether requests wait for the time of day.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TimeWait {
+pub(crate) enum TimeWait {
     #[default]
     None,
     /// The cluster's first write above level 0 was declined, and will be repeated.
@@ -32,7 +32,7 @@ pub enum TimeWait {
 
 impl TimeWait {
     #[inline]
-    pub fn holds_requests(self) -> bool {
+    pub(crate) fn holds_requests(self) -> bool {
         matches!(self, Self::ForDriver | Self::ForEntry(_))
     }
 }
@@ -104,7 +104,6 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
     }
 }
 
-#[doc(hidden)]
 impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns whether clients wait until the driver proposes the time of day.
     #[inline]

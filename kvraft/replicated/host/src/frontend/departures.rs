@@ -103,17 +103,21 @@ impl State {
 
 impl Watch {
     /// Returns whether the client's next command must not start.
-    pub fn holds(&self) -> bool {
+    pub(crate) fn holds(&self) -> bool {
         matches!(self.state, State::Held { .. } | State::Dropped)
     }
 
-    pub fn is_dropped(&self) -> bool {
+    pub(crate) fn is_dropped(&self) -> bool {
         self.state == State::Dropped
     }
 
     /// Returns whether to read from the client.
     #[cold]
-    pub fn wants_input<S: Hosted, C: Protocol<S>>(&self, connection: &C, all: &Departures) -> bool {
+    pub(crate) fn wants_input<S: Hosted, C: Protocol<S>>(
+        &self,
+        connection: &C,
+        all: &Departures,
+    ) -> bool {
         if self.state == State::InTime {
             return connection.wants_input();
         }
@@ -124,7 +128,7 @@ impl Watch {
         self.hangup.is_none() && self.ahead < share && (C::HOOKS.may_read_ahead)(connection)
     }
 
-    pub fn on_input(&mut self, bytes: usize) {
+    pub(crate) fn on_input(&mut self, bytes: usize) {
         if self.state != State::InTime {
             self.ahead += bytes;
         }
@@ -132,7 +136,7 @@ impl Watch {
 
     /// Gives a result to the connection, and returns how many requests it answers.
     #[cold]
-    pub fn finish<S: Hosted>(
+    pub(crate) fn finish<S: Hosted>(
         &mut self,
         connection: &mut impl Protocol<S>,
         result: Result<S::Reply, NoAnswer>,

@@ -16,13 +16,13 @@ const NEXT_ROW: Duration = Duration::from_millis(30);
 
 /// Entries that were applied one after the other.
 #[derive(Clone, Copy, Default)]
-pub struct Sample {
+pub(crate) struct Sample {
     pub entries: u32,
     pub time: Duration,
 }
 
 impl Sample {
-    pub fn mean(self) -> Duration {
+    pub(crate) fn mean(self) -> Duration {
         self.time.checked_div(self.entries).unwrap_or_default()
     }
 
@@ -33,14 +33,14 @@ impl Sample {
 }
 
 #[derive(Default)]
-pub struct Samples {
+pub(crate) struct Samples {
     /// The oldest first.
     complete: VecDeque<Sample>,
     open: Sample,
 }
 
 impl Samples {
-    pub fn add(&mut self, new: Sample) {
+    pub(crate) fn add(&mut self, new: Sample) {
         self.open.add(new);
         if self.open.time >= SAMPLE_TIME || self.open.entries >= SAMPLE_ENTRIES {
             if self.complete.len() == SAMPLES {
@@ -52,7 +52,7 @@ impl Samples {
 
     /// Returns the mean time of an entry, or less if the latest entries were all fast. Otherwise
     /// one entry of two seconds would keep the throttles shut for the next thousand.
-    pub fn cost(&self) -> Duration {
+    pub(crate) fn cost(&self) -> Duration {
         let (mut all, mut fast_row) = (self.open, self.open);
         for sample in &self.complete {
             all.add(*sample);
@@ -65,7 +65,7 @@ impl Samples {
     }
 
     /// Returns the least mean of a sample, or zero if there are too few.
-    pub fn least_cost(&self) -> Duration {
+    pub(crate) fn least_cost(&self) -> Duration {
         if self.complete.len() < SAMPLES {
             return Duration::ZERO;
         }

@@ -3,8 +3,6 @@
 use std::fmt;
 
 /// The store's reply to a command, which `Clerk::command` returns.
-///
-/// Added in version 0.6.0.
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Value {

@@ -19,15 +19,15 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-pub const FOUNDERS: u16 = 3;
+pub(crate) const FOUNDERS: u16 = 3;
 
-pub const PASSWORD: &str = "for clients";
+pub(crate) const PASSWORD: &str = "for clients";
 
 type Hosted = MachineService<Text>;
 type Cx<'a> = Context<'a, ServerMessage<Hosted>>;
 
 #[derive(Default, Serialize, Deserialize)]
-pub struct Text(pub String);
+pub(crate) struct Text(pub String);
 
 impl Machine for Text {
     type Op = String;
@@ -66,11 +66,11 @@ impl Dispatch<Hosted> for Woken {
     }
 }
 
-pub fn address(server: usize) -> String {
+pub(crate) fn address(server: usize) -> String {
     format!("{server}.invalid:1")
 }
 
-pub struct Node {
+pub(crate) struct Node {
     pub server: Server<Hosted>,
     pub requests: Requests<Text>,
     /// The bytes for each connection.
@@ -81,7 +81,7 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn boot(cx: &mut Cx<'_>) -> Self {
+    pub(crate) fn boot(cx: &mut Cx<'_>) -> Self {
         let id = cx.me.index() + 1;
         let builder = Builder::new(id, Vec::new()).log_limit(4_000);
         let builder = builder.serve_calls().serve_queries().client_password(PASSWORD);
@@ -108,11 +108,11 @@ impl Node {
         Self { server, requests, output: RefCell::default(), frontend, inbox, woken }
     }
 
-    pub fn port(&mut self) -> &mut dyn Frontend<Server<Hosted>> {
+    pub(crate) fn port(&mut self) -> &mut dyn Frontend<Server<Hosted>> {
         &mut self.frontend
     }
 
-    pub fn advance(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn advance(&mut self, cx: &mut Cx<'_>) {
         let mut new = Vec::new();
         loop {
             self.requests.add(new, cx.now);

@@ -11,7 +11,7 @@ use std::mem;
 const FOREIGN_LEADER: &str = "cluster_id:9\r\nserver_id:1\r\nleader_id:1\r\nterm:999\r\n";
 
 #[derive(Default)]
-pub struct Wires {
+pub(crate) struct Wires {
     all: BTreeMap<usize, Wire>,
     opened: usize,
     /// The server that the client doesn't reach, although the other servers may.
@@ -41,7 +41,7 @@ enum State {
 
 impl Wires {
     /// Carries the bytes of one tick. `faults` is the chance in 1,000 of each fault of a request.
-    pub fn carry(&mut self, world: &mut World<Node>, rng: &mut Rng, faults: u32) {
+    pub(crate) fn carry(&mut self, world: &mut World<Node>, rng: &mut Rng, faults: u32) {
         for id in world.ids().filter(|id| Some(*id) != self.unreachable && !world.is_syncing(*id)) {
             for (link, bytes) in world.node(id).map(|it| it.output.take()).unwrap_or_default() {
                 if let Some(wire) = self.all.get_mut(&link) {

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 #[derive(Clone, Default)]
-pub struct Server {
+pub(crate) struct Server {
     /// It is down if this is empty.
     pub login: String,
     /// Of two lines with the same name, the first counts.
@@ -26,13 +26,13 @@ pub struct Server {
 }
 
 /// Returns a server of version 0.6.0. Server 1 leads. `more` are further lines of `INFO`.
-pub fn server(cluster: u64, id: usize, more: &str) -> Server {
+pub(crate) fn server(cluster: u64, id: usize, more: &str) -> Server {
     let info = format!("cluster_id:{cluster}\nserver_id:{id}\nleader_id:1\nterm:1\n{more}");
     Server { login: "+OK".into(), info, reply: ":7".into(), ..Server::default() }
 }
 
 /// Returns a split store. The group `ga` has the key `bar`, and `gb` has `foo`.
-pub fn two_groups() -> [Server; 2] {
+pub(crate) fn two_groups() -> [Server; 2] {
     [(0, "ga"), (1, "gb")].map(|(place, name)| {
         let more = format!(
             "group_id:{name}\nmembers:1=s:{place}\ngroup_servers:ga=s:0,gb=s:1\nstore_id:9\n\
@@ -43,7 +43,7 @@ pub fn two_groups() -> [Server; 2] {
 }
 
 impl Server {
-    pub fn report(&mut self, lines: &str) {
+    pub(crate) fn report(&mut self, lines: &str) {
         self.info = format!("{lines}\n{}", self.info);
     }
 
@@ -67,7 +67,7 @@ impl Server {
 }
 
 #[derive(Default)]
-pub struct Network {
+pub(crate) struct Network {
     pub servers: Vec<Server>,
     /// Whether the address `balancer:0` leads to each server in turn, and no other one works.
     pub has_balancer: bool,
@@ -125,9 +125,9 @@ impl Sockets for Network {
     }
 }
 
-pub type Outcome = Receiver<Result<Value, Error>>;
+pub(crate) type Outcome = Receiver<Result<Value, Error>>;
 
-pub struct Test {
+pub(crate) struct Test {
     pub network: Network,
     pub caller: Caller,
     pub timeout: Duration,
@@ -135,11 +135,14 @@ pub struct Test {
 }
 
 impl Test {
-    pub fn new(servers: impl Into<Vec<Server>>) -> Self {
+    pub(crate) fn new(servers: impl Into<Vec<Server>>) -> Self {
         Self::with_settings(servers, |_| {})
     }
 
-    pub fn with_settings(servers: impl Into<Vec<Server>>, change: fn(&mut Settings)) -> Self {
+    pub(crate) fn with_settings(
+        servers: impl Into<Vec<Server>>,
+        change: fn(&mut Settings),
+    ) -> Self {
         let network = Network { servers: servers.into(), ..Network::default() };
         let addresses = (0..network.servers.len()).map(|it| format!("s:{it}")).collect();
         let mut settings = Settings::new(Hosted::Store { database: 0 }, addresses);
@@ -148,12 +151,12 @@ impl Test {
         Self { network, caller: Caller::new(settings, 0, Instant::ZERO), timeout, last_tag: 0 }
     }
 
-    pub fn server(&mut self, place: usize) -> &mut Server {
+    pub(crate) fn server(&mut self, place: usize) -> &mut Server {
         &mut self.network.servers[place]
     }
 
     /// Returns the calls that a server has got, without repeats. Sessions are named `S`.
-    pub fn calls_at(&self, place: usize) -> Vec<String> {
+    pub(crate) fn calls_at(&self, place: usize) -> Vec<String> {
         let shorten = |call: &String| match call.split_once('-') {
             Some((before, rest)) => format!("{before}-S {}", rest.split_once(' ').unwrap().1),
             None => call.clone(),
@@ -167,19 +170,19 @@ impl Test {
         Instant::ZERO + self.network.now
     }
 
-    pub fn step(&mut self) {
+    pub(crate) fn step(&mut self) {
         self.network.now += Duration::from_millis(50);
         let now = self.now();
         self.caller.advance(&mut self.network, now);
     }
 
-    pub fn run_for(&mut self, seconds: u64) {
+    pub(crate) fn run_for(&mut self, seconds: u64) {
         for _ in 0..20 * seconds {
             self.step();
         }
     }
 
-    pub fn begin(&mut self, command: &str) -> Outcome {
+    pub(crate) fn begin(&mut self, command: &str) -> Outcome {
         let (sender, outcome) = channel();
         let request = request_of(&command.split(' ').collect::<Vec<_>>()).unwrap();
         let on_result = Box::new(move |it| drop(sender.send(it)));
@@ -188,7 +191,7 @@ impl Test {
         outcome
     }
 
-    pub fn wait(&mut self, outcome: &Outcome) -> Result<Value, Error> {
+    pub(crate) fn wait(&mut self, outcome: &Outcome) -> Result<Value, Error> {
         loop {
             if let Ok(result) = outcome.try_recv() {
                 return result;
@@ -198,12 +201,12 @@ impl Test {
         }
     }
 
-    pub fn call(&mut self, command: &str) -> Result<Value, Error> {
+    pub(crate) fn call(&mut self, command: &str) -> Result<Value, Error> {
         let outcome = self.begin(command);
         self.wait(&outcome)
     }
 
-    pub fn resume(&mut self, tag: u64) -> Result<Value, Error> {
+    pub(crate) fn resume(&mut self, tag: u64) -> Result<Value, Error> {
         let (sender, outcome) = channel();
         self.caller.resume(tag, Box::new(move |it| drop(sender.send(it))), self.now());
         self.wait(&outcome)

@@ -85,7 +85,7 @@ impl Position {
 
 /// The snapshots that a service is saving or loading.
 #[derive(Default)]
-pub struct Snapshots {
+pub(crate) struct Snapshots {
     saver: Option<Saver>,
     loader: Option<Loader>,
     /// Those of the tables that are loaded, if the snapshot has them.
@@ -100,15 +100,15 @@ pub struct Snapshots {
 }
 
 impl Snapshots {
-    pub fn is_loading(&self) -> bool {
+    pub(crate) fn is_loading(&self) -> bool {
         self.loader.is_some()
     }
 
-    pub fn error(&self) -> Option<&str> {
+    pub(crate) fn error(&self) -> Option<&str> {
         self.error.as_deref()
     }
 
-    pub fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
+    pub(crate) fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
         let mut saver = self.saver.take()?;
         let part = self.attempt(|_| saver.next_part(min_bytes));
         match part {
@@ -143,18 +143,18 @@ impl Snapshots {
 }
 
 /// A service at one moment, which another thread can use.
-pub struct FrozenService {
+pub(crate) struct FrozenService {
     machine: Frozen,
     position: Position,
 }
 
 impl FrozenService {
-    pub fn thaw<M: Machine>(mut self) -> cbor::Result<MachineService<M>> {
+    pub(crate) fn thaw<M: Machine>(mut self) -> cbor::Result<MachineService<M>> {
         Ok(MachineService::at(check::thaw(&mut self.machine)?, self.position))
     }
 }
 
-pub fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
+pub(crate) fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
     let (mut header, root) = Header::decode(first_part, 0)?;
     header.position.clock = header.position.clock.for_new_cluster();
     if let Some(cursors) = &mut header.position.cursors {
@@ -169,7 +169,7 @@ fn invalid(why: cbor::Error) -> labgob::Error {
 }
 
 impl<M: Machine> MachineService<M> {
-    pub fn freeze(&self) -> cbor::Result<FrozenService> {
+    pub(crate) fn freeze(&self) -> cbor::Result<FrozenService> {
         Ok(FrozenService { machine: Frozen::new(&self.machine)?, position: self.position.clone() })
     }
 

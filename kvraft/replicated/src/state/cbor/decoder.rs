@@ -17,23 +17,23 @@ const RAW_JSON: &str = "$serde_json::private::RawValue";
 
 /// The bytes that serde has read without naming a type, in order. It does that for `flatten`,
 /// `untagged` and `tag`, and then drops unknown fields without telling the decoder.
-pub type Buffered = Vec<Range<usize>>;
+pub(crate) type Buffered = Vec<Range<usize>>;
 
 /// Decodes a value with at most `depth` levels of arrays and maps.
 ///
 /// A field that the type lacks must be empty. Otherwise a server with another version of the
 /// program would silently differ.
-pub fn decode<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
+pub(crate) fn decode<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
     Decoder::new(bytes, depth).read_all()
 }
 
 /// Decodes a value, and skips the fields that the type lacks.
-pub fn decode_known<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
+pub(crate) fn decode_known<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
     Decoder { skips_fields: true, ..Decoder::new(bytes, depth) }.read_all()
 }
 
 /// Decodes the first value as [`decode`] does, and leaves the rest in `bytes`.
-pub fn decode_next<'de, T: Deserialize<'de>>(
+pub(crate) fn decode_next<'de, T: Deserialize<'de>>(
     bytes: &mut &'de [u8],
     depth: usize,
     buffered: &mut Buffered,
@@ -46,7 +46,7 @@ pub fn decode_next<'de, T: Deserialize<'de>>(
 
 /// Decodes a state whose tables are in `places`. A place without a table gets an empty one, if the
 /// state has a table there.
-pub fn decode_root<'de, T: Deserialize<'de>>(
+pub(crate) fn decode_root<'de, T: Deserialize<'de>>(
     root: &'de [u8],
     places: &mut [Place],
     buffered: Option<&mut Buffered>,
@@ -94,7 +94,7 @@ pub(super) enum Item<'de> {
 }
 
 impl<'de> Decoder<'de, '_> {
-    pub fn new(bytes: &'de [u8], depth: usize) -> Self {
+    pub(crate) fn new(bytes: &'de [u8], depth: usize) -> Self {
         Self {
             rest: bytes,
             length: bytes.len(),
@@ -107,7 +107,7 @@ impl<'de> Decoder<'de, '_> {
         }
     }
 
-    pub fn offset(&self) -> usize {
+    pub(crate) fn offset(&self) -> usize {
         self.length - self.rest.len()
     }
 
@@ -155,11 +155,11 @@ impl<'de> Decoder<'de, '_> {
 
     /// Skips these bytes if they come next.
     #[inline]
-    pub fn skip(&mut self, bytes: &[u8]) -> bool {
+    pub(crate) fn skip(&mut self, bytes: &[u8]) -> bool {
         self.rest.strip_prefix(bytes).map(|rest| self.rest = rest).is_some()
     }
 
-    pub fn item(&mut self) -> Result<Item<'de>> {
+    pub(crate) fn item(&mut self) -> Result<Item<'de>> {
         let [first] = self.array()?;
         let number = match first {
             FALSE | TRUE => return Ok(Item::Bool(first == TRUE)),

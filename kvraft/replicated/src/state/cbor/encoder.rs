@@ -11,7 +11,7 @@ use serde::{Serialize, Serializer, ser};
 /// A checksum of the types in a value, which its bytes don't show. Their order doesn't count. Only
 /// one program can compare it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Types(u64);
+pub(crate) struct Types(u64);
 
 impl Types {
     #[inline]
@@ -22,18 +22,18 @@ impl Types {
     }
 
     #[inline]
-    pub fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         self.0 = self.0.wrapping_add(other.0);
     }
 }
 
 /// Appends a value to `bytes`.
-pub fn encode_into<T: Serialize + ?Sized>(value: &T, bytes: &mut Vec<u8>) -> Result<Types> {
+pub(crate) fn encode_into<T: Serialize + ?Sized>(value: &T, bytes: &mut Vec<u8>) -> Result<Types> {
     Encoder::run(value, bytes, None)
 }
 
 /// Appends a value to `bytes`, but with an empty map for each table. The tables go to `places`.
-pub fn encode_root(
+pub(crate) fn encode_root(
     value: &impl Serialize,
     bytes: &mut Vec<u8>,
     places: &mut Vec<Place>,

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 const EMPTY: [&str; 9] = ["null", "false", "0", "0.0", "0.0f32", "\"\"", "b\"\"", "[]", "{}"];
 
 /// Returns a number that is the same for values which differ only in the order of elements.
-pub fn unordered_digest(bytes: &[u8]) -> Option<u64> {
+pub(crate) fn unordered_digest(bytes: &[u8]) -> Option<u64> {
     digest(&mut Decoder::new(bytes, 0)).ok()
 }
 
@@ -33,7 +33,7 @@ fn digest(decoder: &mut Decoder<'_, '_>) -> Result<u64> {
 }
 
 /// A number, a text, a byte string or `true` within a value. It isn't empty.
-pub struct Leaf<'a> {
+pub(crate) struct Leaf<'a> {
     /// Covers the keys that lead to it, but no places in lists.
     pub digest: u64,
     /// The last of these keys that is a text.
@@ -42,7 +42,7 @@ pub struct Leaf<'a> {
     pub offset: usize,
 }
 
-pub fn visit_leaves<'a>(bytes: &'a [u8], visit: &mut dyn FnMut(Leaf<'a>)) -> Result {
+pub(crate) fn visit_leaves<'a>(bytes: &'a [u8], visit: &mut dyn FnMut(Leaf<'a>)) -> Result {
     leaves(&mut Decoder::new(bytes, 0), 0, "", visit)
 }
 
@@ -86,13 +86,13 @@ fn leaves<'a>(
 }
 
 /// Returns a value as a text in the style of `Debug`.
-pub fn describe(bytes: &[u8]) -> String {
+pub(crate) fn describe(bytes: &[u8]) -> String {
     describe_as(bytes, Style::Value)
 }
 
 /// Does the same, but leaves out the fields that don't count when versions are compared.
 #[cfg(any(feature = "testing", doc))]
-pub fn describe_without_empty_fields(bytes: &[u8]) -> String {
+pub(crate) fn describe_without_empty_fields(bytes: &[u8]) -> String {
     describe_as(bytes, Style::WithoutEmptyFields)
 }
 
@@ -163,7 +163,7 @@ fn write_items(
 }
 
 /// Returns the path to the value that begins at an offset, such as `tenants[3].journal`.
-pub fn path_to(bytes: &[u8], offset: usize) -> String {
+pub(crate) fn path_to(bytes: &[u8], offset: usize) -> String {
     let mut path = String::new();
     let _ = find(&mut Decoder::new(bytes, 0), bytes.len().saturating_sub(offset), &mut path);
     path.trim_start_matches('.').into()

@@ -26,7 +26,7 @@ const ATTEMPTS: usize = 3;
 const GREETED: &[u8] = b"+OK\r\n";
 
 /// Runs one task at a time.
-pub struct Operator {
+pub(crate) struct Operator {
     case: Rc<Case>,
     rng: Rng,
     desk: Desk,
@@ -59,7 +59,7 @@ struct Line {
 }
 
 impl Operator {
-    pub fn new(case: &Case) -> Self {
+    pub(crate) fn new(case: &Case) -> Self {
         let papers = Papers {
             now: SimTime::ZERO,
             wake_at: None,
@@ -73,15 +73,15 @@ impl Operator {
         Self { case, rng, desk, task: None, line: None, connections: 0 }
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.task.is_none()
     }
 
-    pub fn wake_at(&self) -> Option<SimTime> {
+    pub(crate) fn wake_at(&self) -> Option<SimTime> {
         self.desk.0.borrow().wake_at
     }
 
-    pub fn servers(&self) -> Vec<NodeId> {
+    pub(crate) fn servers(&self) -> Vec<NodeId> {
         self.desk.0.borrow().servers.clone()
     }
 
@@ -100,7 +100,7 @@ impl Operator {
     }
 
     /// Lets the groups join that the store has at the start.
-    pub fn build(&mut self) {
+    pub(crate) fn build(&mut self) {
         self.begin(async |mut person| {
             for group in 1..person.case.joined {
                 while person.change(Change::Join(group)).await.is_err() {
@@ -112,7 +112,7 @@ impl Operator {
     }
 
     /// Makes the changes of the case. Their times count from `start`.
-    pub fn change(&mut self, start: SimTime) {
+    pub(crate) fn change(&mut self, start: SimTime) {
         self.begin(async move |mut person| {
             for (at, change) in person.case.changes.clone() {
                 person.desk.sleep_until(start + Duration::from_millis(at)).await;
@@ -128,16 +128,16 @@ impl Operator {
 
     /// Waits until no slot moves, and forgets the servers of groups that have left. A full group
     /// may never take its slots.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         self.begin(async |mut person| person.wait(person.case.limits.max_data.is_none()).await);
     }
 
-    pub fn on_wakeup(&mut self, now: SimTime, wires: &mut Wires) {
+    pub(crate) fn on_wakeup(&mut self, now: SimTime, wires: &mut Wires) {
         let reply = self.line.is_some().then(|| Err(NoReply::Silence("no answer".into())));
         self.resume(now, reply, wires);
     }
 
-    pub fn on_packet(&mut self, now: SimTime, packet: &Packet, wires: &mut Wires) {
+    pub(crate) fn on_packet(&mut self, now: SimTime, packet: &Packet, wires: &mut Wires) {
         let Some(line) = self.line.as_mut().filter(|it| it.stream == packet.stream) else { return };
         let mut send = |bytes| wires.send(now, packet.stream.request(Content::Data(bytes)));
         let reply = match &packet.content {

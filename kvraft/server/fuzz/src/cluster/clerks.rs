@@ -1,7 +1,7 @@
 //! Clerks of the package `replicated`, which append to some keys and read their lengths.
 
 mod call;
-pub mod events;
+pub(crate) mod events;
 mod tap;
 
 use super::sockets::Links;
@@ -47,7 +47,7 @@ const EXACT_IMITATIONS: &[&str] = &[
     "NOSCRIPT No matching script. Please use EVAL.",
 ];
 
-pub struct Clerks {
+pub(crate) struct Clerks {
     all: Vec<Clerk>,
     keys: [Key; USED_KEYS],
     pub tap: Tap,
@@ -76,16 +76,16 @@ struct Clerk {
     rng: Rng,
 }
 
-pub fn instant(time: SimTime) -> Instant {
+pub(crate) fn instant(time: SimTime) -> Instant {
     Instant::from_nanos(time.as_nanos())
 }
 
 impl Clerks {
-    pub fn new(case: &Case) -> Self {
+    pub(crate) fn new(case: &Case) -> Self {
         Self { all: Vec::new(), keys: Default::default(), tap: Tap::new(case) }
     }
 
-    pub fn start(&mut self, case: &Case, now: SimTime) {
+    pub(crate) fn start(&mut self, case: &Case, now: SimTime) {
         for (number, timeout_ms) in case.clerk_timeouts_ms.iter().enumerate() {
             let mut clerk = Clerk::new(case, number, Duration::from_millis(*timeout_ms), now);
             for _ in 0..20 {
@@ -102,7 +102,7 @@ impl Clerks {
     }
 
     /// Lets a new clerk read all values, against which the calls are then checked.
-    pub fn read_values(&mut self, case: &Case, now: SimTime) {
+    pub(crate) fn read_values(&mut self, case: &Case, now: SimTime) {
         let mut clerk = Clerk::new(case, self.all.len(), LONG_TIMEOUT, now);
         for key in 0..USED_KEYS {
             let call = clerk.call(Op::Value, key, 0, LONG_TIMEOUT, now);
@@ -111,22 +111,27 @@ impl Clerks {
         self.all.push(clerk);
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.tap.is_idle()
             && self.all.iter().all(|it| it.starts.is_empty() && it.under_way.is_empty())
     }
 
-    pub fn wake_at(&self) -> Option<SimTime> {
+    pub(crate) fn wake_at(&self) -> Option<SimTime> {
         self.all.iter().map(|it| it.wake_at).chain(self.tap.wake_at()).min()
     }
 
-    pub fn on_packet(&mut self, clerk: usize, now: SimTime, packet: Packet) {
+    pub(crate) fn on_packet(&mut self, clerk: usize, now: SimTime, packet: Packet) {
         self.tap.on_arrival(&packet);
         self.all[clerk].links.on_reply(packet.stream, packet.content);
         self.all[clerk].wake_at = now;
     }
 
-    pub fn advance(&mut self, case: &Case, now: SimTime, wires: &mut Wires) -> Result<(), Failure> {
+    pub(crate) fn advance(
+        &mut self,
+        case: &Case,
+        now: SimTime,
+        wires: &mut Wires,
+    ) -> Result<(), Failure> {
         self.tap.advance(now, wires);
         for clerk in self.all.iter_mut().filter(|it| it.wake_at <= now) {
             while clerk.starts.pop_if(|at| *at <= now).is_some() {

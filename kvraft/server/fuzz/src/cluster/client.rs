@@ -14,7 +14,7 @@ use std::time::Duration;
 /// The pause after a server has refused the connection, or the commands of a client that insists.
 const PAUSE: Duration = Duration::from_millis(100);
 
-pub struct Client {
+pub(crate) struct Client {
     number: usize,
     pub database: u8,
     start: SimTime,
@@ -33,7 +33,7 @@ pub struct Client {
     pub history: Vec<Conversation>,
 }
 
-pub struct LateWrite {
+pub(crate) struct LateWrite {
     pub stream: Stream,
     pub sent: SimTime,
     pub timeout: Duration,
@@ -52,7 +52,12 @@ struct Line {
 }
 
 impl Client {
-    pub fn new(number: usize, database: u8, start: SimTime, pipelines: Vec<Pipeline>) -> Self {
+    pub(crate) fn new(
+        number: usize,
+        database: u8,
+        start: SimTime,
+        pipelines: Vec<Pipeline>,
+    ) -> Self {
         let pipelines = pipelines.into_iter().filter(|it| !it.commands.is_empty()).collect();
         let (insists, wake_at, connections, line, history) = Default::default();
         let (server, session) = (number, "none".into());
@@ -75,25 +80,25 @@ impl Client {
     }
 
     /// Returns whether it has all answers, or waits without a timeout.
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.pipelines.is_empty()
             || self.unanswered().and_then(|it| it.1.timeout()).is_some_and(|it| is(it, "0"))
     }
 
     /// Returns its server, and its first unanswered command.
-    pub fn unanswered(&self) -> Option<(NodeId, &Request)> {
+    pub(crate) fn unanswered(&self) -> Option<(NodeId, &Request)> {
         let line = self.line.as_ref().filter(|it| it.is_busy)?;
         Some((line.stream.server, self.history.last()?.requests.get(line.answered)?))
     }
 
-    pub fn leave(&mut self, now: SimTime, wires: &mut Wires) {
+    pub(crate) fn leave(&mut self, now: SimTime, wires: &mut Wires) {
         self.disconnect(now, wires);
         (self.pipelines, self.wake_at) = Default::default();
     }
 
     /// Takes the open commands that a connection has sent after a time out of the history. An
     /// answer to them, or an effect, is then a failure. Returns whether there were any.
-    pub fn retract(&mut self, stream: Stream, after: SimTime) -> bool {
+    pub(crate) fn retract(&mut self, stream: Stream, after: SimTime) -> bool {
         let (Some(line), Some(conversation)) = (&mut self.line, self.history.last_mut()) else {
             return false;
         };
@@ -108,7 +113,7 @@ impl Client {
     }
 
     /// Returns the write that it has sent to give it up, if it still waits for that.
-    pub fn late_write(&self) -> Option<LateWrite> {
+    pub(crate) fn late_write(&self) -> Option<LateWrite> {
         let (_, request) = self.unanswered()?;
         let timeout_ms = match self.pipelines.front()?.ending? {
             Ending::HalfClose => 0,
@@ -134,7 +139,7 @@ impl Client {
         self.wake_at = at.map(|at| at.max(earliest));
     }
 
-    pub fn on_wakeup(&mut self, now: SimTime, servers: &[NodeId], wires: &mut Wires) {
+    pub(crate) fn on_wakeup(&mut self, now: SimTime, servers: &[NodeId], wires: &mut Wires) {
         self.wake_at = None;
         if self.line.as_ref().is_some_and(|line| line.is_busy) {
             if let Some(Ending::HalfCloseAfterMs(_)) = self.pipelines[0].ending {
@@ -216,7 +221,7 @@ impl Client {
         self.plan(now);
     }
 
-    pub fn on_packet(
+    pub(crate) fn on_packet(
         &mut self,
         now: SimTime,
         packet: Packet,

@@ -26,7 +26,7 @@ const LAST_BYTES: usize = 1 << 10;
 
 /// The size of a server's disk.
 #[derive(Clone)]
-pub struct Capacity {
+pub(crate) struct Capacity {
     /// The size without the reserve, or `None` for any size. All clones share it.
     bytes: Rc<Cell<Option<usize>>>,
     reserve: usize,
@@ -36,17 +36,17 @@ pub struct Capacity {
 
 impl Capacity {
     /// Returns the capacity of the server at this place of its group.
-    pub fn new(limits: &Limits, place: usize) -> Self {
+    pub(crate) fn new(limits: &Limits, place: usize) -> Self {
         let bytes = Rc::new(Cell::new(limits.disk_bytes.map(|all| all[place % all.len()])));
         Self { bytes, reserve: RESERVE * limits.sizes().piece + UNSCALED_RESERVE, snapshot: 0 }
     }
 
-    pub fn remove_limit(&self) {
+    pub(crate) fn remove_limit(&self) {
         self.bytes.set(None);
     }
 
     /// Returns a disk that reports this capacity.
-    pub fn limit<'a>(&'a self, disk: &'a mut dyn Persister) -> LimitedDisk<'a> {
+    pub(crate) fn limit<'a>(&'a self, disk: &'a mut dyn Persister) -> LimitedDisk<'a> {
         LimitedDisk { capacity: self, disk }
     }
 
@@ -66,7 +66,7 @@ impl Capacity {
     }
 
     /// Returns whether the whole log fits, and is durable.
-    pub fn has_stored(&self, disk: &dyn Persister) -> bool {
+    pub(crate) fn has_stored(&self, disk: &dyn Persister) -> bool {
         unsynced(disk).is_empty() && !self.is_exceeded(disk)
     }
 }
@@ -78,14 +78,14 @@ fn unsynced(disk: &dyn Persister) -> Range<u64> {
 
 /// Follows the syncs of a server.
 #[derive(Default)]
-pub struct Syncs {
+pub(crate) struct Syncs {
     /// Whether the other thread is syncing.
     is_running: bool,
 }
 
 impl Syncs {
     /// Returns the size of the batch, if the loop must wait for it at the end of this turn.
-    pub fn blocking_bytes(
+    pub(crate) fn blocking_bytes(
         &self,
         disk: &dyn Persister,
         capacity: &Capacity,
@@ -99,18 +99,18 @@ impl Syncs {
     }
 
     /// Returns whether the other thread begins a sync now.
-    pub fn begins(&mut self, disk: &dyn Persister) -> bool {
+    pub(crate) fn begins(&mut self, disk: &dyn Persister) -> bool {
         let begins = !self.is_running && !unsynced(disk).is_empty();
         self.is_running |= begins;
         begins
     }
 
-    pub fn on_end(&mut self) {
+    pub(crate) fn on_end(&mut self) {
         self.is_running = false;
     }
 }
 
-pub struct LimitedDisk<'a> {
+pub(crate) struct LimitedDisk<'a> {
     capacity: &'a Capacity,
     disk: &'a mut dyn Persister,
 }

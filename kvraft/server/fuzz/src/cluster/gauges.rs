@@ -16,7 +16,7 @@ use std::ops::Range;
 const MAX_SIGHTED: usize = 256 << 10;
 
 #[derive(Default)]
-pub struct Gauges {
+pub(crate) struct Gauges {
     /// From when to when each server has led, with any pauses between.
     reigns: BTreeMap<NodeId, Range<SimTime>>,
     /// The size of the data at the fullest server, after each change.
@@ -89,13 +89,13 @@ impl Gauges {
     }
 
     /// Iterates over the servers that may have led a group between two times.
-    pub fn leaders(&self, from: SimTime, to: SimTime) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn leaders(&self, from: SimTime, to: SimTime) -> impl Iterator<Item = NodeId> {
         let reigns = self.reigns.iter().filter(move |(_, it)| it.start <= to && from <= it.end);
         reigns.map(|(id, _)| *id)
     }
 
     /// Returns the most data that a server has had between two times.
-    pub fn peak(&self, from: SimTime, to: SimTime) -> usize {
+    pub(crate) fn peak(&self, from: SimTime, to: SimTime) -> usize {
         let first = self.sizes.partition_point(|(at, _)| *at < from).saturating_sub(1);
         let during = self.sizes[first..].iter().take_while(|(at, _)| *at <= to);
         during.map(|(_, size)| *size).max().unwrap_or(0)

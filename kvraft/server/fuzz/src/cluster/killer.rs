@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 /// No case has this many connections at one server.
 const CONNECTION: usize = 1_000;
 
-pub struct Killer {
+pub(crate) struct Killer {
     /// If not, scripts run to their time limit.
     pub is_awake: bool,
 }

@@ -18,7 +18,7 @@ const PULSES: KeepaliveOptions =
 
 /// Why a turn of the loop hasn't ended yet.
 #[derive(Clone, Copy)]
-pub enum Stall {
+pub(crate) enum Stall {
     Script {
         until: Instant,
     },
@@ -36,7 +36,7 @@ struct Delayed {
     message: ServerMessage,
 }
 
-pub struct Pace {
+pub(crate) struct Pace {
     limits: Limits,
     pub stall: Option<Stall>,
     /// The messages of a keepalive, with their receivers.
@@ -55,7 +55,7 @@ pub struct Pace {
 }
 
 impl Pace {
-    pub fn new(limits: &Limits) -> Self {
+    pub(crate) fn new(limits: &Limits) -> Self {
         Self {
             limits: *limits,
             stall: None,
@@ -73,7 +73,7 @@ impl Pace {
     }
 
     /// Sends a message to another server. Replies wait for the long ones before them.
-    pub fn send(&mut self, cx: &mut Cx<'_>, to: NodeId, message: ServerMessage) {
+    pub(crate) fn send(&mut self, cx: &mut Cx<'_>, to: NodeId, message: ServerMessage) {
         let is_reply = matches!(message, Message::Client(ClientMessage::Reply(_)));
         if !is_reply || self.limits.piece_ms.is_none() {
             return cx.send(to, message);
@@ -87,7 +87,7 @@ impl Pace {
         self.delayed.push(Delayed { until, to, message });
     }
 
-    pub fn begin_turn(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn begin_turn(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now;
         self.turns += 1;
         self.turn_began = now;
@@ -97,13 +97,13 @@ impl Pace {
         }
     }
 
-    pub fn take_stall(&mut self, now: Instant) -> Option<runtime::internal::Stall> {
+    pub(crate) fn take_stall(&mut self, now: Instant) -> Option<runtime::internal::Stall> {
         let stall = self.freezes.take_stall(now, now.since(self.polled_at))?;
         self.polled_at = now;
         Some(stall)
     }
 
-    pub fn puts_off_timer(&mut self, now: Instant) -> bool {
+    pub(crate) fn puts_off_timer(&mut self, now: Instant) -> bool {
         self.timer_rule.puts_off(now.since(self.turn_began))
     }
 
@@ -117,13 +117,13 @@ impl Pace {
     }
 
     /// Notes that no thread of the server has run since a time.
-    pub fn on_pause(&mut self, since: Instant, now: Instant) {
+    pub(crate) fn on_pause(&mut self, since: Instant, now: Instant) {
         self.watch_to(since);
         self.watched_to = now;
     }
 
     /// Does what the runtime's thread for keepalives does.
-    pub fn maybe_keepalive(&mut self, cx: &mut Cx<'_>) {
+    pub(crate) fn maybe_keepalive(&mut self, cx: &mut Cx<'_>) {
         self.watch_to(cx.now);
         if cx.now < self.next_look {
             return;
@@ -151,7 +151,7 @@ impl Pace {
     }
 
     /// A stall ends at the first event or look after its time.
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         if self.stall.is_some() {
             return Some(self.next_look);
         }

@@ -6,7 +6,7 @@ use kvraft_store::Store;
 use labrpc::Disk;
 
 /// The note that counts restores.
-pub const RESTORED: &str = "backup is restored";
+pub(crate) const RESTORED: &str = "backup is restored";
 
 impl Cluster<'_> {
     /// Does what `kvraft backup --folder` and `kvraft restore` do, if all servers are down.

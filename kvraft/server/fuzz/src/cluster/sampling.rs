@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_millis(2);
 /// No snapshot is saved faster.
 const SAVE_TIME: Duration = Duration::from_millis(10);
 
-pub struct Samples {
+pub(crate) struct Samples {
     pub pairs: Pairs,
     next_at: SimTime,
 }

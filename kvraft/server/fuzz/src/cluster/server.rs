@@ -36,16 +36,16 @@ const SLOW_EXECUTION: Duration = Duration::from_millis(35);
 const RUN_TIME: Duration = Duration::from_millis(100);
 
 /// The note of such an execution.
-pub const SLOW_SCRIPT: &str = "runs a slow script";
+pub(crate) const SLOW_SCRIPT: &str = "runs a slow script";
 
-pub type Cx<'a> = Context<'a, ServerMessage>;
+pub(crate) type Cx<'a> = Context<'a, ServerMessage>;
 
 thread_local! {
     /// The time of day in the present step. The frontend takes a function for it.
     static TIME_OF_DAY: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-pub struct Node {
+pub(crate) struct Node {
     server: Server,
     frontend: Box<dyn Frontend<Server>>,
     machine: Machine,
@@ -162,7 +162,12 @@ fn extension(frontend: &mut dyn Frontend<Server>) -> &mut dyn Extension<Server> 
 }
 
 impl Node {
-    pub fn boot(cx: &mut Cx<'_>, group: &[NodeId], limits: &Limits, capacity: Capacity) -> Self {
+    pub(crate) fn boot(
+        cx: &mut Cx<'_>,
+        group: &[NodeId],
+        limits: &Limits,
+        capacity: Capacity,
+    ) -> Self {
         let mut machine = Machine {
             group: group.to_vec(),
             limits: *limits,
@@ -227,42 +232,42 @@ impl Node {
         node
     }
 
-    pub fn knows_leader(&self) -> bool {
+    pub(crate) fn knows_leader(&self) -> bool {
         self.server.leader().is_some()
     }
 
-    pub fn replica(&self) -> &kvraft_engine::Server<Once<Store>, raft::Raft> {
+    pub(crate) fn replica(&self) -> &kvraft_engine::Server<Once<Store>, raft::Raft> {
         self.server.server()
     }
 
-    pub fn store(&self) -> &Store {
+    pub(crate) fn store(&self) -> &Store {
         self.replica().service().service()
     }
 
     /// Returns the last entry that the store has, unless it is loading a snapshot.
-    pub fn applied(&self) -> Option<raft::Index> {
+    pub(crate) fn applied(&self) -> Option<raft::Index> {
         (!self.replica().is_loading()).then(|| self.replica().applied())
     }
 
-    pub fn snapshot_bytes(&self) -> usize {
+    pub(crate) fn snapshot_bytes(&self) -> usize {
         self.replica().saved_state().map_or(0, |(manifest, _)| manifest.bytes as usize)
     }
 
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.status.has_room
     }
 
     /// Returns whether the server could end without losing an answer or an element.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.machine.pace.stall.is_none() && self.frontend.is_idle()
     }
 
-    pub fn runs_script(&self) -> bool {
+    pub(crate) fn runs_script(&self) -> bool {
         matches!(self.machine.pace.stall, Some(Stall::Script { .. }))
     }
 
     /// Returns when the running script has begun, and when it will end.
-    pub fn script_time(&self) -> Option<Range<SimTime>> {
+    pub(crate) fn script_time(&self) -> Option<Range<SimTime>> {
         let Some(Stall::Script { until }) = self.machine.pace.stall else { return None };
         let end = until.since(Instant::ZERO);
         let start = end.checked_sub(Duration::from_millis(self.machine.limits.script_ms?))?;
@@ -270,11 +275,11 @@ impl Node {
     }
 
     /// Returns what the server has sent. Call this only when its writes are durable.
-    pub fn take_packets(&self) -> Vec<Packet> {
+    pub(crate) fn take_packets(&self) -> Vec<Packet> {
         self.connections.take_packets()
     }
 
-    pub fn on_packets(&mut self, cx: &mut Cx<'_>, packets: Vec<Packet>) {
+    pub(crate) fn on_packets(&mut self, cx: &mut Cx<'_>, packets: Vec<Packet>) {
         if let Some(since) = self.paused_at.take() {
             self.machine.pace.on_pause(Instant::ZERO + since.since(SimTime::ZERO), cx.now);
         }

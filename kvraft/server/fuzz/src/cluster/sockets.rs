@@ -15,9 +15,9 @@ use std::time::Duration;
 const BUFFER: usize = 64 << 10;
 
 /// After a wait of this length, a server starts nothing for a client whose input has ended.
-pub const BOUND: Duration = Duration::from_secs(1);
+pub(crate) const BOUND: Duration = Duration::from_secs(1);
 
-pub struct Connections {
+pub(crate) struct Connections {
     /// The accepted connections by their numbers, which are used again.
     clients: BTreeMap<usize, Client>,
     /// The connections to read in the next turn. As with real sockets, no other is looked at.
@@ -61,17 +61,17 @@ impl Client {
 
 impl Connections {
     /// The links of server `me` get the numbers after `last_number`.
-    pub fn new(me: NodeId, last_number: u64) -> Self {
+    pub(crate) fn new(me: NodeId, last_number: u64) -> Self {
         let links = Links::new(Host::Server(me), last_number);
         Self { clients: BTreeMap::new(), unread: BTreeSet::new(), links }
     }
 
-    pub fn has_unread(&self) -> bool {
+    pub(crate) fn has_unread(&self) -> bool {
         !self.unread.is_empty()
     }
 
     /// Returns what the server has sent. Call this only when its writes are durable.
-    pub fn take_packets(&self) -> Vec<Packet> {
+    pub(crate) fn take_packets(&self) -> Vec<Packet> {
         self.links.take_packets()
     }
 
@@ -79,7 +79,7 @@ impl Connections {
         self.links.0.borrow_mut().packets.push(packet);
     }
 
-    pub fn on_packets(
+    pub(crate) fn on_packets(
         &mut self,
         frontend: &mut dyn Frontend<Server>,
         packets: Vec<Packet>,
@@ -140,7 +140,7 @@ impl Connections {
     }
 
     /// Notes that a stall has ended, and returns the connections with full buffers.
-    pub fn on_stall(&mut self, now: Instant) -> Vec<usize> {
+    pub(crate) fn on_stall(&mut self, now: Instant) -> Vec<usize> {
         let mut full = Vec::new();
         for (number, client) in &mut self.clients {
             client.late_at = Some(now);
@@ -152,7 +152,7 @@ impl Connections {
     }
 
     /// Gives input to the frontend. Returns the connections that `write` must look at.
-    pub fn read(&mut self, frontend: &mut dyn Frontend<Server>) -> BTreeSet<usize> {
+    pub(crate) fn read(&mut self, frontend: &mut dyn Frontend<Server>) -> BTreeSet<usize> {
         let mut touched = BTreeSet::new();
         for number in std::mem::take(&mut self.unread) {
             let client = self.clients.get_mut(&number).expect("it is open");
@@ -176,7 +176,7 @@ impl Connections {
         touched
     }
 
-    pub fn write(
+    pub(crate) fn write(
         &mut self,
         frontend: &mut dyn Frontend<Server>,
         mut touched: BTreeSet<usize>,
@@ -217,7 +217,7 @@ impl Connections {
 
 /// The links that a server or a clerk has opened, and all packets that it wants to send.
 #[derive(Clone)]
-pub struct Links(Rc<RefCell<LinkState>>);
+pub(crate) struct Links(Rc<RefCell<LinkState>>);
 
 struct LinkState {
     me: Host,
@@ -237,16 +237,16 @@ fn free_number<T>(used: &BTreeMap<usize, T>) -> usize {
 }
 
 impl Links {
-    pub fn new(me: Host, last_number: u64) -> Self {
+    pub(crate) fn new(me: Host, last_number: u64) -> Self {
         let state = LinkState { me, last_number, open: BTreeMap::new(), packets: Vec::new() };
         Self(Rc::new(RefCell::new(state)))
     }
 
-    pub fn take_packets(&self) -> Vec<Packet> {
+    pub(crate) fn take_packets(&self) -> Vec<Packet> {
         std::mem::take(&mut self.0.borrow_mut().packets)
     }
 
-    pub fn on_reply(&self, stream: Stream, content: Content) {
+    pub(crate) fn on_reply(&self, stream: Stream, content: Content) {
         let links = &mut self.0.borrow_mut().open;
         if let Some(link) = links.values_mut().find(|link| link.stream == stream) {
             link.arrived.push(content);

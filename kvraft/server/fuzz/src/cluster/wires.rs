@@ -18,10 +18,10 @@ const STRAGGLING: Range<Duration> = Duration::ZERO..Duration::from_millis(400);
 const MESSAGE_AGE: Duration = Duration::from_secs(12);
 
 /// The note for a reply that takes [`MESSAGE_AGE`] on a link between groups.
-pub const OCCUPIED_LINK: &str = "a reply occupies a link";
+pub(crate) const OCCUPIED_LINK: &str = "a reply occupies a link";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Host {
+pub(crate) enum Host {
     Server(NodeId),
     Client(usize),
     Admin,
@@ -34,21 +34,21 @@ pub enum Host {
 
 /// A connection to the port for clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Stream {
+pub(crate) struct Stream {
     pub opener: Host,
     pub server: NodeId,
     /// The opener uses it only once.
     pub number: u64,
 }
 
-pub struct Packet {
+pub(crate) struct Packet {
     pub stream: Stream,
     /// Whether it goes to the opener.
     pub is_reply: bool,
     pub content: Content,
 }
 
-pub enum Content {
+pub(crate) enum Content {
     /// Asks for the connection, or accepts it.
     Open,
     Data(Vec<u8>),
@@ -59,36 +59,36 @@ pub enum Content {
 }
 
 impl Stream {
-    pub fn request(self, content: Content) -> Packet {
+    pub(crate) fn request(self, content: Content) -> Packet {
         Packet { stream: self, is_reply: false, content }
     }
 
-    pub fn reply(self, content: Content) -> Packet {
+    pub(crate) fn reply(self, content: Content) -> Packet {
         Packet { stream: self, is_reply: true, content }
     }
 }
 
 impl Packet {
-    pub fn sender(&self) -> Host {
+    pub(crate) fn sender(&self) -> Host {
         if self.is_reply { Host::Server(self.stream.server) } else { self.stream.opener }
     }
 
-    pub fn receiver(&self) -> Host {
+    pub(crate) fn receiver(&self) -> Host {
         if self.is_reply { self.stream.opener } else { Host::Server(self.stream.server) }
     }
 }
 
 /// Returns the address of a server. It is valid, but nothing ever connects to it.
-pub fn address(server: NodeId) -> String {
+pub(crate) fn address(server: NodeId) -> String {
     format!("n{}.invalid:1", server.index())
 }
 
-pub fn server_at(address: &str) -> NodeId {
+pub(crate) fn server_at(address: &str) -> NodeId {
     let number = address.strip_prefix('n').and_then(|it| it.split_once('.')?.0.parse().ok());
     NodeId::new(number.expect("servers know only the addresses of each other"))
 }
 
-pub struct Wires {
+pub(crate) struct Wires {
     rng: Rng,
     chances: Streams,
     limits: Limits,
@@ -103,7 +103,7 @@ pub struct Wires {
 }
 
 impl Wires {
-    pub fn new(case: &Case) -> Self {
+    pub(crate) fn new(case: &Case) -> Self {
         Self {
             rng: Rng::stream(case.seed, [2, 0, 0]),
             chances: case.streams,
@@ -117,19 +117,19 @@ impl Wires {
         }
     }
 
-    pub fn note(&mut self, event: &'static str) {
+    pub(crate) fn note(&mut self, event: &'static str) {
         *self.notes.entry(event).or_default() += 1;
     }
 
-    pub fn next_arrival(&self) -> Option<SimTime> {
+    pub(crate) fn next_arrival(&self) -> Option<SimTime> {
         self.packets.first_key_value().map(|((at, _), _)| *at)
     }
 
-    pub fn take_arrived(&mut self, now: SimTime) -> Option<Packet> {
+    pub(crate) fn take_arrived(&mut self, now: SimTime) -> Option<Packet> {
         self.packets.first_entry().filter(|first| first.key().0 <= now).map(OccupiedEntry::remove)
     }
 
-    pub fn send(&mut self, now: SimTime, packet: Packet) {
+    pub(crate) fn send(&mut self, now: SimTime, packet: Packet) {
         let Packet { stream, is_reply, .. } = packet;
         match packet.content {
             Content::Data(bytes) => return self.send_bytes(now, stream, is_reply, bytes),
@@ -198,24 +198,24 @@ impl Wires {
     }
 
     /// Ends a connection to a server that is down.
-    pub fn refuse(&mut self, now: SimTime, stream: Stream) {
+    pub(crate) fn refuse(&mut self, now: SimTime, stream: Stream) {
         self.end(stream, now);
     }
 
     /// Ends a connection of which its server hasn't heard.
-    pub fn refuse_new(&mut self, now: SimTime, stream: Stream) {
+    pub(crate) fn refuse_new(&mut self, now: SimTime, stream: Stream) {
         self.streams.insert(stream, [now; 2]);
         self.push(now, stream.reply(Content::Reset));
         self.streams.remove(&stream);
     }
 
     /// Ends the connections of a server, and refuses all later ones.
-    pub fn switch_off(&mut self, now: SimTime, id: NodeId) {
+    pub(crate) fn switch_off(&mut self, now: SimTime, id: NodeId) {
         self.switched_off.push(id);
         self.on_crash(now, id);
     }
 
-    pub fn is_switched_off(&self, id: NodeId) -> bool {
+    pub(crate) fn is_switched_off(&self, id: NodeId) -> bool {
         self.switched_off.contains(&id)
     }
 
@@ -225,7 +225,7 @@ impl Wires {
     }
 
     /// Ends the connections of a server. After a power cut, the others notice that late.
-    pub fn on_crash(&mut self, now: SimTime, id: NodeId) {
+    pub(crate) fn on_crash(&mut self, now: SimTime, id: NodeId) {
         let at = now + self.rng.duration(&STALL) * u32::from(self.rng.chance(1, 3));
         let is_own = |stream: &&Stream| stream.server == id || stream.opener == Host::Server(id);
         for stream in self.streams.keys().filter(is_own).copied().collect::<Vec<_>>() {

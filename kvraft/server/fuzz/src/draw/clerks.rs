@@ -6,7 +6,7 @@ use crate::words::KEYS;
 use kvraft_engine::slots::slot_of;
 use labrpc::{Chance, Fault, Rng};
 
-pub fn draw(rng: &mut Rng, seed: u64) -> Case {
+pub(crate) fn draw(rng: &mut Rng, seed: u64) -> Case {
     let kinds =
         [Kind::Strings, Kind::Strings, Kind::Types, Kind::Moves, Kind::Moves, Kind::Combined];
     let mut case = without_freeze(seed, pick(rng, &kinds));

@@ -35,7 +35,7 @@ const BESIDE: &[&str] = &[
 const STRINGS: &[&str] = &["SET {a}0 L", "SET {a}0 L", "APPEND {a}0 V", "SET {a}2 V", "GET {a}1"];
 
 /// Makes a case with types or moves, and adds a random subset of the other features and faults.
-pub fn fill(rng: &mut Rng, case: Case) -> Case {
+pub(crate) fn fill(rng: &mut Rng, case: Case) -> Case {
     let mut case =
         if rng.chance(1, 2) { with_types(rng, case, false) } else { moves::fill(rng, case, false) };
     // Its message has a real megabyte.

@@ -67,7 +67,7 @@ enum Family {
 }
 
 /// Draws the commands of one case.
-pub struct Commands {
+pub(crate) struct Commands {
     rng: Rng,
     /// Frequent ones are here several times.
     families: Vec<Family>,
@@ -86,7 +86,7 @@ pub struct Commands {
 }
 
 impl Commands {
-    pub fn new(rng: &mut Rng, case: &Case) -> Self {
+    pub(crate) fn new(rng: &mut Rng, case: &Case) -> Self {
         let mut families =
             [WRITES, WRITES, READS, READS, DELETIONS].map(Family::Templates).to_vec();
         let optional = [DELETIONS, NUMBERS, EXPIRY, ALL_KEYS, WITHOUT_KEYS, INVALID];
@@ -109,12 +109,12 @@ impl Commands {
         }
     }
 
-    pub fn next_client(&mut self) {
+    pub(crate) fn next_client(&mut self) {
         (self.once, self.has_session, self.postponed) = Default::default();
     }
 
     /// Returns the client's next pipeline, and whether to send it over another connection.
-    pub fn pipeline(&mut self) -> (Vec<String>, bool) {
+    pub(crate) fn pipeline(&mut self) -> (Vec<String>, bool) {
         let mut commands = std::mem::take(&mut self.postponed);
         let repeats = commands.is_empty() && !self.once.is_empty() && self.rng.chance(1, 2);
         if repeats {

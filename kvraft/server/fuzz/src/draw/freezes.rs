@@ -9,7 +9,7 @@ use labrpc::{Fault, NodeId, Plan, Rng};
 const LATE_WRITES: &[&str] = &["APPEND {a}0 late", "RPUSH {a}q late", "EVAL $append 1 {a}0 late"];
 
 /// Adds stalls, and clients that give up, to some cases.
-pub fn maybe_add(case: &mut Case) {
+pub(crate) fn maybe_add(case: &mut Case) {
     maybe_freeze(case);
     maybe_give_up_during_script(case);
 }

@@ -17,7 +17,7 @@ const BETWEEN: &[&str] =
 const KINDS: u64 = 10;
 
 /// Gives a case its client. The kinds of cases take turns by `number`.
-pub fn fill(rng: &mut Rng, case: &mut Case, number: u64) {
+pub(crate) fn fill(rng: &mut Rng, case: &mut Case, number: u64) {
     // A broken link would repeat megabytes again and again.
     case.streams.breaks = case.streams.breaks.min(20);
     case.limits = Limits { lacks_types: true, ..Limits::default() };

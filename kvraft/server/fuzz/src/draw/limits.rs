@@ -25,7 +25,7 @@ const OPTIONAL: &[&[&str]] = &[
 ];
 
 /// Returns a case of another kind with a limit, or one whose clients use a cache.
-pub fn draw(rng: &mut Rng, seed: u64) -> Case {
+pub(crate) fn draw(rng: &mut Rng, seed: u64) -> Case {
     if rng.chance(1, 2) {
         return cache(rng, seed);
     }
@@ -37,7 +37,7 @@ pub fn draw(rng: &mut Rng, seed: u64) -> Case {
 }
 
 /// Limits the database of the first client. Some servers may get twice the bytes, or no limit.
-pub fn add_quota(rng: &mut Rng, case: &mut Case, usual: usize) {
+pub(crate) fn add_quota(rng: &mut Rng, case: &mut Case, usual: usize) {
     let database = case.database_of(0);
     let mut bytes = [Some(usual); 3];
     if rng.chance(1, 3) {

@@ -5,7 +5,7 @@ use crate::case::{Case, Change, Layout, Pipeline};
 use labrpc::{CrashPoint, Fault, Plan, Rng};
 
 /// Gives a case its groups, its moves and its clients.
-pub fn fill(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
+pub(crate) fn fill(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
     case.groups = pick(rng, &[2, 2, 2, 3]);
     case.joined = if is_quiet || rng.chance(3, 4) { case.groups } else { case.groups - 1 };
     case.layout = pick(rng, &[Layout::Whole, Layout::Whole, Layout::Split, Layout::Strings]);

@@ -12,7 +12,7 @@ const PHASE_MS: u64 = 20_000;
 const KEYS: [&str; 3] = ["{a}0", "{a}1", "{a}2"];
 
 /// Sets a clock wrong in half of the cases of [`Kind::Time`], and in a tenth of the others.
-pub fn maybe_add_wrong_clock(case: &mut Case, kind: Kind) {
+pub(crate) fn maybe_add_wrong_clock(case: &mut Case, kind: Kind) {
     let rng = &mut Rng::stream(case.seed, [3, 1, 2]);
     if case.servers >= 3 && rng.chance(1, if kind == Kind::Time { 2 } else { 10 }) {
         let ahead_ms = pick(rng, &[5, 60, 700, 5_000, 3_600_000]) * pick(rng, &[1, -1]);
@@ -23,7 +23,7 @@ pub fn maybe_add_wrong_clock(case: &mut Case, kind: Kind) {
 }
 
 /// Gives a case its outages, restores or moves, and its clients.
-pub fn fill(rng: &mut Rng, mut case: Case) -> Case {
+pub(crate) fn fill(rng: &mut Rng, mut case: Case) -> Case {
     case.groups = pick(rng, &[1, 1, 2]);
     (case.joined, case.servers) = (case.groups, pick(rng, &[1, 3, 3, 5]));
     case.limits = Limits { log_limit: case.limits.log_limit, ..Limits::default() };

@@ -47,7 +47,7 @@ struct Commands<'a> {
 }
 
 /// Returns the pipelines of all clients, which begin around these times.
-pub fn clients(rng: &mut Rng, case: &Case, bursts: &[u64]) -> Vec<Vec<Pipeline>> {
+pub(crate) fn clients(rng: &mut Rng, case: &Case, bursts: &[u64]) -> Vec<Vec<Pipeline>> {
     let mut families = vec![LISTS, LISTS, pick(rng, &[LISTS, POPS])];
     let if_whole = if case.may_split(case.database_of(0)) { &[] } else { IF_WHOLE };
     for family in OPTIONAL.iter().chain(if_whole) {

@@ -12,16 +12,16 @@ use crate::reply::Reply;
 use crate::words::is;
 use labgob::Bytes;
 
-pub const LIST: &str = "list";
+pub(crate) const LIST: &str = "list";
 const SORTED: &str = "zset";
 const STREAM: &str = "stream";
 
 /// In a stream with a group, this row follows the delivered entries.
-pub const GROUP: &str = ">";
+pub(crate) const GROUP: &str = ">";
 
 /// The commands that only cases with types have.
 #[rustfmt::skip]
-pub static TYPED: &[Spec] = &[
+pub(crate) static TYPED: &[Spec] = &[
     spec("LPUSH", -3, Stores, |c, w| c.push(&w[1], &w[2..], true)),
     spec("RPUSH", -3, Stores, |c, w| c.push(&w[1], &w[2..], false)),
     spec("LPOP", 2, Frees, |c, w| Ok(c.pop(&w[1], LIST, true)?.into())),
@@ -50,7 +50,7 @@ pub static TYPED: &[Spec] = &[
 
 /// The stages of a blocking pop whose client gets no element. Their words have a name for the pop
 /// in place of its timeout.
-pub static ORPHANED: [Spec; 3] = [
+pub(crate) static ORPHANED: [Spec; 3] = [
     spec("take", -3, Frees, take).with(Keys::BeforeLast, Split::Same),
     spec("put back", -3, Frees, put_back).with(Keys::BeforeLast, Split::Same),
     spec("nothing is lost", -3, Frees, settle).with(Keys::BeforeLast, Split::Same),

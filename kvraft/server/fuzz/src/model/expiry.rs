@@ -15,7 +15,7 @@ const INVALID: &str = "ERR invalid expire time";
 
 /// What clients know of the time at which a key expires.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Deadline {
+pub(crate) struct Deadline {
     earliest: i64,
     latest: i64,
     /// The time that was left at the start, at most.
@@ -24,7 +24,7 @@ pub struct Deadline {
 
 /// What a write does to the deadline of its key.
 #[derive(Clone, Copy)]
-pub enum Expiry {
+pub(crate) enum Expiry {
     Keep,
     Never,
     At(Deadline),
@@ -34,41 +34,41 @@ pub enum Expiry {
 
 /// How a client writes a time.
 #[derive(Clone, Copy)]
-pub struct Unit {
+pub(crate) struct Unit {
     millis: i64,
     is_absolute: bool,
 }
 
-pub const EX: Unit = Unit { millis: 1_000, is_absolute: false };
-pub const PX: Unit = Unit { millis: 1, is_absolute: false };
-pub const EXAT: Unit = Unit { millis: 1_000, is_absolute: true };
-pub const PXAT: Unit = Unit { millis: 1, is_absolute: true };
+pub(crate) const EX: Unit = Unit { millis: 1_000, is_absolute: false };
+pub(crate) const PX: Unit = Unit { millis: 1, is_absolute: false };
+pub(crate) const EXAT: Unit = Unit { millis: 1_000, is_absolute: true };
+pub(crate) const PXAT: Unit = Unit { millis: 1, is_absolute: true };
 
 impl Unit {
-    pub fn named(option: &[u8]) -> Option<Self> {
+    pub(crate) fn named(option: &[u8]) -> Option<Self> {
         let units = [("EX", EX), ("PX", PX), ("EXAT", EXAT), ("PXAT", PXAT)];
         units.into_iter().find(|(name, _)| is(option, name)).map(|(_, unit)| unit)
     }
 }
 
 impl Deadline {
-    pub fn later(self, by: i64) -> Self {
+    pub(crate) fn later(self, by: i64) -> Self {
         let [earliest, latest, longest] =
             [self.earliest, self.latest, self.longest].map(|time| time.saturating_add(by));
         Self { earliest, latest, longest }
     }
 
     /// Returns the deadline after a server has read it as a time of day, and has set that again.
-    pub fn told_again(self, span: Span) -> Self {
+    pub(crate) fn told_again(self, span: Span) -> Self {
         let error = span.timing.clock_error.unwrap_or(MAX_ERROR);
         Self { earliest: self.earliest, ..self.later(error) }
     }
 
-    pub fn may_be_over(self, span: Span) -> bool {
+    pub(crate) fn may_be_over(self, span: Span) -> bool {
         span.to >= self.earliest
     }
 
-    pub fn must_be_over(self, span: Span) -> bool {
+    pub(crate) fn must_be_over(self, span: Span) -> bool {
         span.from > self.latest
     }
 
@@ -130,7 +130,7 @@ impl Call {
     }
 }
 
-pub fn expire(call: &mut Call, words: &[Bytes], unit: Unit) -> Done {
+pub(crate) fn expire(call: &mut Call, words: &[Bytes], unit: Unit) -> Done {
     const OPTIONS: [&str; 4] = ["NX", "XX", "GT", "LT"];
     let (key, options) = (&words[1], &words[3..]);
     if !options.iter().all(|option| OPTIONS.iter().any(|name| is(option, name))) {
@@ -152,7 +152,7 @@ pub fn expire(call: &mut Call, words: &[Bytes], unit: Unit) -> Done {
     Ok((is_met && call.expire(key, expiry)).into())
 }
 
-pub fn get_and_expire(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn get_and_expire(call: &mut Call, words: &[Bytes]) -> Done {
     let key = &words[1];
     let expiry = match &words[2..] {
         [] => None,

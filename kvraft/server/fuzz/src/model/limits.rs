@@ -22,7 +22,7 @@ const WORKER_MARGIN: usize = 20;
 const MAX_CANDIDATES: usize = 12;
 
 /// What is known of the limit at the time of an action.
-pub struct Limit {
+pub(crate) struct Limit {
     /// The limits of the servers that may have led. `None` stands for a server without one.
     pub bytes: BTreeSet<Option<usize>>,
     pub evicts: Evicts,
@@ -35,11 +35,11 @@ pub struct Limit {
 }
 
 /// The number of a connection, and when it has sent a pipeline.
-pub type PipelineId = (usize, SimTime);
+pub(crate) type PipelineId = (usize, SimTime);
 
 /// Between which times a key was last used.
 #[derive(Clone, Copy)]
-pub struct LastUse {
+pub(crate) struct LastUse {
     pub earliest: SimTime,
     pub latest: SimTime,
 }
@@ -92,7 +92,7 @@ impl Candidate<'_> {
 }
 
 impl<'a> Database<'a> {
-    pub fn new(call: &'a Call, steps: &[Step], limit: &'a Limit) -> Self {
+    pub(crate) fn new(call: &'a Call, steps: &[Step], limit: &'a Limit) -> Self {
         let (before, after) = (call.writes.size_before, call.state.size());
         let growths =
             [after.least.saturating_sub(before.least), after.most.saturating_sub(before.most)];
@@ -154,14 +154,14 @@ impl<'a> Database<'a> {
     }
 
     /// Returns whether the unit grows the database, and no eviction makes it fit.
-    pub fn may_refuse(&self) -> bool {
+    pub(crate) fn may_refuse(&self) -> bool {
         let size = self.size_without(self.may_evict & !self.may_spare);
         let mut limits = self.limit.bytes.iter().flatten();
         self.growth.most > 0 && limits.any(|bytes| size.most > self.with_margin(*bytes))
     }
 
     /// Returns the states after the evictions. There is none if the unit must be refused.
-    pub fn outcomes(&self) -> Vec<State> {
+    pub(crate) fn outcomes(&self) -> Vec<State> {
         let mut losses: Vec<Bits> = Vec::new();
         for bytes in &self.limit.bytes {
             let Some(bytes) = bytes.filter(|it| self.size_without(0).most > *it) else {

@@ -8,12 +8,12 @@ use crate::reply::Reply;
 use labgob::Bytes;
 
 /// The name of the script that writes, and then exceeds a limit.
-pub const GREEDY: &str = "$greedy";
+pub(crate) const GREEDY: &str = "$greedy";
 
 /// Each script with its text. In a case, its name stands for the text, or with `#` in place of `$`
 /// for the hash.
 #[rustfmt::skip]
-pub static LUA: &[(Spec, &str)] = &[
+pub(crate) static LUA: &[(Spec, &str)] = &[
     (spec("$fetch", 7, Stores, fetch).with(Keys::Counted, Split::Same),
         "local job = redis.call('rpop', KEYS[1]) if job then redis.call('publish', KEYS[3], ARGV[1]) redis.call('lpush', KEYS[2], job) end return job"),
     (spec("$append", 5, Stores, |c, w| strings::append(c, &w[2..])).with(Keys::Counted, Split::Same),
@@ -29,23 +29,23 @@ pub static LUA: &[(Spec, &str)] = &[
 ];
 
 /// Returns whether a command of a case has a script that takes long.
-pub fn is_slow(command: &str) -> bool {
+pub(crate) fn is_slow(command: &str) -> bool {
     command.contains("$slow") || command.contains(GREEDY) && command.ends_with("time")
 }
 
-pub fn hash(text: &[u8]) -> Bytes {
+pub(crate) fn hash(text: &[u8]) -> Bytes {
     sha1_smol::Sha1::from(text).digest().to_string().as_str().into()
 }
 
 /// Returns the text or the hash for which a word of a case stands.
-pub fn expand(word: &[u8]) -> Option<Bytes> {
+pub(crate) fn expand(word: &[u8]) -> Option<Bytes> {
     let [sign @ (b'$' | b'#'), name @ ..] = word else { return None };
     let (_, text) = LUA.iter().find(|it| it.0.name.as_bytes()[1..] == *name)?;
     Some(if *sign == b'$' { (*text).into() } else { hash(text.as_bytes()) })
 }
 
 /// Returns the script with this text or hash.
-pub fn find(word: &Bytes) -> Option<&'static Spec> {
+pub(crate) fn find(word: &Bytes) -> Option<&'static Spec> {
     let is_meant = |text: &[u8]| **word == *text || word.len() == 40 && *word == hash(text);
     LUA.iter().find(|it| is_meant(it.1.as_bytes())).map(|it| &it.0)
 }

@@ -12,12 +12,12 @@ use labgob::Bytes;
 
 /// The example in the manual of Redis, as one [word](crate::words::words). It does what the first
 /// script does.
-pub const RELEASE_TEXT: &str = "if%20redis.call('get',KEYS[1])==ARGV[1]%20then%0a\
+pub(crate) const RELEASE_TEXT: &str = "if%20redis.call('get',KEYS[1])==ARGV[1]%20then%0a\
     return%20redis.call('del',KEYS[1])%20else%20return%200%20end";
 
 /// Each script with its hash, the most keys that it takes, and its arguments after the token.
 #[rustfmt::skip]
-pub static SCRIPTS: &[(Spec, &str, u64, &[&str])] = &[
+pub(crate) static SCRIPTS: &[(Spec, &str, u64, &[&str])] = &[
     (script(spec("redis-py: release", 5, Frees, release), Split::Sum), "c3f8721cbb97f72bc19e972846bd7aaf91901658", 1, &[]),
     (script(spec("redis-py: extend", 7, Frees, extend), Split::Same), "a4e8783852e6b949f9ef3a97212805108459a890", 1, &["time", "flag"]),
     (script(spec("redsync: Unlock", 5, Frees, unlock), Split::Same), "e950836ed1e694540c503ef9972b8de518044d3b", 1, &[]),
@@ -33,12 +33,12 @@ const fn script(spec: Spec, split: Split) -> Spec {
     spec.with(Keys::Counted, split)
 }
 
-pub fn count(words: &[Bytes]) -> Option<usize> {
+pub(crate) fn count(words: &[Bytes]) -> Option<usize> {
     usize::try_from(integer(&words[2]).ok()?).ok().filter(|count| 3 + count <= words.len())
 }
 
 /// Returns the script that `EVAL` or `EVALSHA` runs, if it is known and has its keys and arguments.
-pub fn find(words: &[Bytes]) -> Option<&'static Spec> {
+pub(crate) fn find(words: &[Bytes]) -> Option<&'static Spec> {
     let (spec, .., arguments) = if is(&words[0], "EVAL") {
         SCRIPTS.first().filter(|_| words[1] == crate::words::words(RELEASE_TEXT)[0])?
     } else {
@@ -48,7 +48,7 @@ pub fn find(words: &[Bytes]) -> Option<&'static Spec> {
     Some(spec)
 }
 
-pub fn unknown(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn unknown(call: &mut Call, words: &[Bytes]) -> Done {
     Err(match count(words) {
         None => "ERR",
         // A store without groups has Lua.

@@ -7,7 +7,7 @@ use labrpc::SimTime;
 use std::collections::BTreeMap;
 
 /// The keys of a database after a step in which they have changed.
-pub struct Sighting {
+pub(crate) struct Sighting {
     pub at: SimTime,
     /// The rows of each key, as the server stores them. A string is one row.
     pub keys: BTreeMap<Bytes, Vec<Bytes>>,
@@ -15,7 +15,7 @@ pub struct Sighting {
 
 impl State {
     /// Returns the keys that differ from a sighting, each with an estimate of the writes between.
-    pub fn differences<'a>(&'a self, sighting: &'a Sighting) -> Vec<(&'a Bytes, usize)> {
+    pub(crate) fn differences<'a>(&'a self, sighting: &'a Sighting) -> Vec<(&'a Bytes, usize)> {
         let span = Span { to: time_of_day(sighting.at) + 1, ..Span::default() };
         let mut differences = Vec::new();
         for (key, entry) in &self.entries {

@@ -16,14 +16,14 @@ const STREAM_ROW: usize = 250;
 
 /// The bounds of a number of bytes. They differ only for streams, whose ids the model lacks.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Size {
+pub(crate) struct Size {
     pub least: usize,
     pub most: usize,
 }
 
 impl Size {
     /// Returns the size of a key whose `TYPE` is `kind`.
-    pub fn of(kind: &str, key: &[u8], value: &[u8]) -> Self {
+    pub(crate) fn of(kind: &str, key: &[u8], value: &[u8]) -> Self {
         let rows: Vec<&[u8]> = value.split(|byte| *byte == b' ').collect();
         let bytes: usize = rows.iter().map(|row| row.len()).sum();
         let field = |same: &[&[u8]]| FIELD + same[0].len() + same.len().to_string().len();

@@ -6,7 +6,7 @@ use crate::reply::Reply;
 use crate::words::is;
 use labgob::Bytes;
 
-pub fn set(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn set(call: &mut Call, words: &[Bytes]) -> Done {
     let (mut flags, mut time) = ([false; 4], None);
     let mut options = words[3..].iter();
     while let Some(option) = options.next() {
@@ -32,25 +32,25 @@ pub fn set(call: &mut Call, words: &[Bytes]) -> Done {
     Ok(if is_met && !returns_old { Reply::ok() } else { old.into() })
 }
 
-pub fn set_for(call: &mut Call, words: &[Bytes], unit: Unit) -> Done {
+pub(crate) fn set_for(call: &mut Call, words: &[Bytes], unit: Unit) -> Done {
     let expiry = call.positive_expiry(unit, &words[2])?;
     call.put(&words[1], words[3].clone(), expiry);
     Ok(Reply::ok())
 }
 
-pub fn replace(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn replace(call: &mut Call, words: &[Bytes]) -> Done {
     let old = call.read(&words[1])?;
     call.put(&words[1], words[2].clone(), Expiry::Never);
     Ok(old.into())
 }
 
-pub fn take(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn take(call: &mut Call, words: &[Bytes]) -> Done {
     let old = call.read(&words[1])?;
     call.remove(&words[1]);
     Ok(old.into())
 }
 
-pub fn get_all(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn get_all(call: &mut Call, words: &[Bytes]) -> Done {
     let values = words[1..].iter().map(|key| call.read(key).map(Reply::from));
     values.collect::<Result<_, _>>().map(Reply::Array)
 }
@@ -62,14 +62,14 @@ fn pairs(words: &[Bytes]) -> Result<&[[Bytes; 2]], &'static str> {
     }
 }
 
-pub fn set_all(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn set_all(call: &mut Call, words: &[Bytes]) -> Done {
     for [key, value] in pairs(words)? {
         call.put(key, value.clone(), Expiry::Never);
     }
     Ok(Reply::ok())
 }
 
-pub fn set_all_new(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn set_all_new(call: &mut Call, words: &[Bytes]) -> Done {
     let are_new = pairs(words)?.iter().all(|[key, _]| call.get(key).is_none());
     if are_new {
         set_all(call, words)?;
@@ -77,7 +77,7 @@ pub fn set_all_new(call: &mut Call, words: &[Bytes]) -> Done {
     Ok(are_new.into())
 }
 
-pub fn append(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn append(call: &mut Call, words: &[Bytes]) -> Done {
     call.check_kind(&words[1], STRING)?;
     let old = call.get(&words[1]).cloned().unwrap_or_default();
     let length = old.len() + words[2].len();
@@ -88,7 +88,7 @@ pub fn append(call: &mut Call, words: &[Bytes]) -> Done {
     Ok(Reply::count(length))
 }
 
-pub fn get_range(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn get_range(call: &mut Call, words: &[Bytes]) -> Done {
     let (start, end) = (integer(&words[2])?, integer(&words[3])?);
     let value = call.read(&words[1])?.unwrap_or_default();
     let length = value.len().cast_signed() as i64;
@@ -98,7 +98,7 @@ pub fn get_range(call: &mut Call, words: &[Bytes]) -> Done {
     Ok(Reply::Bulk(part.filter(|_| !is_reversed).unwrap_or_default().into()))
 }
 
-pub fn set_range(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn set_range(call: &mut Call, words: &[Bytes]) -> Done {
     let offset = usize::try_from(integer(&words[2])?).or(Err("ERR offset is out of range"))?;
     let (old, part) = (call.get(&words[1]).cloned().unwrap_or_default(), &words[3]);
     if part.is_empty() {
@@ -115,14 +115,14 @@ pub fn set_range(call: &mut Call, words: &[Bytes]) -> Done {
     Ok(Reply::count(end.max(old.len())))
 }
 
-pub fn add(call: &mut Call, key: &Bytes, amount: i64) -> Done {
+pub(crate) fn add(call: &mut Call, key: &Bytes, amount: i64) -> Done {
     let old = call.get(key).map_or(Ok(0), |value| integer(value))?;
     let sum = old.checked_add(amount).ok_or("ERR increment or decrement would overflow")?;
     call.put(key, sum.to_string().as_str().into(), Expiry::Keep);
     Ok(Reply::Integer(sum))
 }
 
-pub fn subtract(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn subtract(call: &mut Call, words: &[Bytes]) -> Done {
     add(call, &words[1], integer(&words[2])?.checked_neg().ok_or("ERR decrement would overflow")?)
 }
 
@@ -136,7 +136,7 @@ fn hundredths(word: &[u8]) -> Option<i128> {
     format!("{whole}{decimals:0<2}").parse().ok()
 }
 
-pub fn add_float(call: &mut Call, words: &[Bytes]) -> Done {
+pub(crate) fn add_float(call: &mut Call, words: &[Bytes]) -> Done {
     let float = |word: &[u8]| {
         let number = str::from_utf8(word).ok().and_then(|text| text.parse::<f64>().ok());
         number.ok_or("ERR value is not a valid float")

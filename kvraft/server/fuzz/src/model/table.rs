@@ -8,7 +8,7 @@ use Effect::{Frees, Reads, Stores};
 use labgob::Bytes;
 
 /// A command.
-pub struct Spec {
+pub(crate) struct Spec {
     pub name: &'static str,
     /// The number of words. If it is negative, its absolute value is the minimum.
     arity: isize,
@@ -21,7 +21,7 @@ pub struct Spec {
 type Run = fn(&mut Call, &[Bytes]) -> Done;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
+pub(crate) enum Effect {
     Reads,
     /// It writes, but needs no room.
     Frees,
@@ -30,7 +30,7 @@ pub enum Effect {
 
 /// Which words are keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Keys {
+pub(crate) enum Keys {
     None,
     First,
     Two,
@@ -47,7 +47,7 @@ pub enum Keys {
 
 /// What the answer says about each slot, if the keys are in several.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Split {
+pub(crate) enum Split {
     /// It is the answer of each slot.
     Same,
     /// It counts the keys of all slots.
@@ -66,7 +66,7 @@ pub(super) const fn spec(name: &'static str, arity: isize, effect: Effect, run: 
 const PAGES: Run = |_, _| Ok(Reply::Any);
 
 #[rustfmt::skip]
-pub static COMMANDS: &[Spec] = &[
+pub(crate) static COMMANDS: &[Spec] = &[
     spec("GET", 2, Reads, |c, w| Ok(c.read(&w[1])?.into())),
     spec("SET", -3, Stores, strings::set),
     spec("APPEND", 3, Stores, strings::append),
@@ -145,7 +145,7 @@ impl Spec {
 
     /// Returns the command or the script that some words name, or the error with which a server
     /// refuses them at once.
-    pub fn find(words: &[Bytes]) -> Result<&'static Self, &'static str> {
+    pub(crate) fn find(words: &[Bytes]) -> Result<&'static Self, &'static str> {
         let spec =
             COMMANDS.iter().chain(TYPED).chain([&MEMORY_USAGE]).find(|it| is(&words[0], it.name));
         let spec = spec.ok_or("ERR unknown command")?;
@@ -158,7 +158,7 @@ impl Spec {
     }
 
     /// Iterates over the places of the keys among the words.
-    pub fn places(&self, words: &[Bytes]) -> impl Iterator<Item = usize> + use<> {
+    pub(crate) fn places(&self, words: &[Bytes]) -> impl Iterator<Item = usize> + use<> {
         match self.keys {
             Keys::None | Keys::All => (0..0).step_by(1),
             Keys::First => (1..2).step_by(1),
@@ -171,7 +171,7 @@ impl Spec {
         }
     }
 
-    pub fn keys<'a>(&self, words: &'a [Bytes]) -> impl Iterator<Item = &'a Bytes> + use<'a> {
+    pub(crate) fn keys<'a>(&self, words: &'a [Bytes]) -> impl Iterator<Item = &'a Bytes> + use<'a> {
         self.places(words).map(move |place| &words[place])
     }
 }

@@ -12,7 +12,7 @@ const PARCEL_WAIT_MS: i64 = 3_500;
 const PRECISION_MS: i64 = 100;
 
 /// Returns how exactly the servers of a case must keep time.
-pub fn timing(case: &Case) -> Timing {
+pub(crate) fn timing(case: &Case) -> Timing {
     let round_trip = 2 * case.network.delay.end.as_millis() as i64;
     let wrong_by = case.limits.wrong_clock.map_or(0, |it| it.ahead_ms.unsigned_abs().into());
     let Some(crashes) = crashes(case) else {

@@ -17,7 +17,7 @@ const MAX_PATTERN: usize = 1 << 10;
 
 /// The scans of a connection, by their next cursors.
 #[derive(Default)]
-pub struct Pages(BTreeMap<Bytes, Scan>);
+pub(crate) struct Pages(BTreeMap<Bytes, Scan>);
 
 #[derive(Clone)]
 struct Scan {

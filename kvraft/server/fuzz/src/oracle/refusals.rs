@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The property that an answer violates if no state of the keys explains it.
-pub const WRONG: &str = "answer";
+pub(crate) const WRONG: &str = "answer";
 
-pub const MAX_COMMAND: usize = 16 << 20;
+pub(crate) const MAX_COMMAND: usize = 16 << 20;
 
 /// Commands up to this size are taken even beyond `--max-input`.
 const SHORT_COMMAND: usize = 64 << 10;
@@ -26,14 +26,14 @@ const SHORT_DELETION: usize = 2_000_000;
 /// Servers ask the other groups for news once a second, and the answer takes a moment.
 const NEWS_OF_MOVE: Duration = Duration::from_millis(1_100);
 
-pub const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data";
+pub(crate) const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data";
 const DISK_FULL: &str = "OOM command not allowed: the disks";
 const JUST_JOINED: &str = "ERR the store has just got groups";
 const CROWDED: &str = "OOM command not allowed: the clients";
 
 /// What the client knows of a command.
 #[derive(Clone, Copy)]
-pub enum Fate<'a> {
+pub(crate) enum Fate<'a> {
     Answered(&'a Reply),
     /// It may have taken effect, or may still do so.
     Unknown,
@@ -43,7 +43,7 @@ pub enum Fate<'a> {
     OverLimit,
 }
 
-pub fn size(words: &[Bytes]) -> usize {
+pub(crate) fn size(words: &[Bytes]) -> usize {
     words.iter().map(|word| word.len() + 64).sum()
 }
 
@@ -57,7 +57,7 @@ fn room(words: &[Bytes]) -> usize {
 }
 
 /// Returns whether a command can make a value that fills a small log, or the memory for answers.
-pub fn is_long(words: &[Bytes]) -> bool {
+pub(crate) fn is_long(words: &[Bytes]) -> bool {
     room(words) > SHORT_COMMAND
 }
 

@@ -1,5 +1,7 @@
 //! Collections, scripts, waiters and subscribers: random cases, and sequences that these rarely reach. Planted bugs name these tests.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod combined;
 mod databases;
 mod eviction;

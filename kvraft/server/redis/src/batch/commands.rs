@@ -24,70 +24,73 @@ pub(super) struct Commands {
 impl Commands {
     /// Returns the vector to which new commands are appended. [`Self::open_new`] must follow.
     #[inline]
-    pub fn for_adding(&mut self) -> &mut Vec<Command> {
+    pub(crate) fn for_adding(&mut self) -> &mut Vec<Command> {
         &mut self.list
     }
 
     /// Opens the commands that were added, and makes room for their responses.
     #[inline]
-    pub fn open_new(&mut self) {
+    pub(crate) fn open_new(&mut self) {
         self.responses.resize(self.list.len(), NO_RESPONSE);
         self.is_open.resize(self.list.len(), true);
     }
 
     /// Changes the number of places, after the last request. A new place gets a read that is never
     /// sent, so that an item's places stay valid for both commands and responses.
-    pub fn expect_responses(&mut self, count: usize) {
+    pub(crate) fn expect_responses(&mut self, count: usize) {
         self.list.resize(count, Command::Count);
         self.open_new();
     }
 
     #[inline]
-    pub fn is_any_open(&self, places: Range<usize>) -> bool {
+    pub(crate) fn is_any_open(&self, places: Range<usize>) -> bool {
         self.is_open[places].contains(&true)
     }
 
     /// Iterates over the places in a range whose commands are open.
     #[inline]
-    pub fn open_in(&self, places: Range<usize>) -> impl Iterator<Item = usize> {
+    pub(crate) fn open_in(&self, places: Range<usize>) -> impl Iterator<Item = usize> {
         places.filter(|at| self.is_open[*at])
     }
 
     #[inline]
-    pub fn close(&mut self, places: Range<usize>) {
+    pub(crate) fn close(&mut self, places: Range<usize>) {
         self.is_open[places].fill(false);
     }
 
     #[inline]
-    pub fn reopen(&mut self, at: usize) {
+    pub(crate) fn reopen(&mut self, at: usize) {
         self.is_open[at] = true;
     }
 
     #[inline]
-    pub fn responses(&self) -> &[Response] {
+    pub(crate) fn responses(&self) -> &[Response] {
         &self.responses
     }
 
     #[inline]
-    pub fn responses_mut(&mut self) -> &mut [Response] {
+    pub(crate) fn responses_mut(&mut self) -> &mut [Response] {
         &mut self.responses
     }
 
     /// Iterates over the responses of the open commands in a range.
     #[inline]
-    pub fn open_responses(&mut self, places: Range<usize>) -> impl Iterator<Item = &mut Response> {
+    pub(crate) fn open_responses(
+        &mut self,
+        places: Range<usize>,
+    ) -> impl Iterator<Item = &mut Response> {
         let all = self.responses[places.clone()].iter_mut().zip(&self.is_open[places]);
         all.filter_map(|(response, is_open)| is_open.then_some(response))
     }
 
     #[inline]
-    pub fn drop_responses(&mut self, places: Range<usize>) {
+    pub(crate) fn drop_responses(&mut self, places: Range<usize>) {
         self.responses[places].fill(NO_RESPONSE);
     }
 
     /// Drops all commands and responses, and returns their memory for the next batch.
     #[inline]
-    pub fn emptied(&mut self) -> Self {
+    pub(crate) fn emptied(&mut self) -> Self {
         Self {
             list: emptied(&mut self.list),
             responses: emptied(&mut self.responses),

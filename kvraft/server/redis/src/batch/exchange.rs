@@ -32,7 +32,7 @@ impl Batch {
     }
 
     /// Begins the next request, and returns it. The first unanswered item must need the store.
-    pub fn begin_request(
+    pub(crate) fn begin_request(
         &mut self,
         node: &dyn NodeInfo,
         shared: &Shared,
@@ -200,7 +200,11 @@ impl Batch {
     }
 
     /// Takes the result of the request under way.
-    pub fn finish_request(&mut self, mut result: Result<Response, NoAnswer>, shared: &Shared) {
+    pub(crate) fn finish_request(
+        &mut self,
+        mut result: Result<Response, NoAnswer>,
+        shared: &Shared,
+    ) {
         let ended = mem::replace(&mut self.stage, Stage::Between { next: RequestKind::Packed });
         if result.as_ref().is_ok_and(is_unanswered) {
             return self.on_unrouted(&ended, shared);

@@ -40,7 +40,7 @@ pub(super) enum Answers {
 
 impl Answers {
     #[inline]
-    pub fn has_offer(&self) -> bool {
+    pub(crate) fn has_offer(&self) -> bool {
         let is_offered = |answer: &Answer| matches!(answer, Answer::Offered(_));
         match self {
             Self::One(answer) => is_offered(answer),
@@ -48,7 +48,7 @@ impl Answers {
         }
     }
 
-    pub fn all(&self) -> &[Answer] {
+    pub(crate) fn all(&self) -> &[Answer] {
         match self {
             Self::One(answer) => slice::from_ref(answer),
             Self::Transaction(answers) | Self::Conditional(answers) => answers,
@@ -58,7 +58,7 @@ impl Answers {
 
 impl Item {
     /// Returns whether the item needs this from the store.
-    pub fn depends_on(&self, need: Guarantee) -> bool {
+    pub(crate) fn depends_on(&self, need: Guarantee) -> bool {
         let is_transaction = !matches!(self.answers, Answers::One(_));
         (need == Guarantee::OneMoment && is_transaction)
             || self.answers.all().iter().any(|answer| answer.needs().guarantee == need)
@@ -66,7 +66,7 @@ impl Item {
 
     /// Replaces the answers that depend on the order of the keys, after the store has done the
     /// item.
-    pub fn drop_ordered_keys(&mut self) {
+    pub(crate) fn drop_ordered_keys(&mut self) {
         if !self.depends_on(Guarantee::KeyOrder) {
             return;
         }
@@ -84,7 +84,7 @@ impl Item {
     }
 
     /// Returns how many commands of the client have waited for the store.
-    pub fn waiting_commands(&self) -> usize {
+    pub(crate) fn waiting_commands(&self) -> usize {
         if matches!(self.answers, Answers::One(Answer::Known(_))) {
             0
         } else {
@@ -94,7 +94,7 @@ impl Item {
 
     /// Replaces the hashes of scripts with their texts, once for each script. Returns whether there
     /// were any.
-    pub fn add_scripts(&self, commands: &mut [Command]) -> bool {
+    pub(crate) fn add_scripts(&self, commands: &mut [Command]) -> bool {
         // The answers and the calls have the same order.
         let mut texts = self.answers.all().iter().filter_map(|answer| match answer {
             Answer::Call(text) => text.as_ref(),
@@ -115,7 +115,7 @@ impl Item {
 
     /// Notes that there is no response. `needs_upgrade` tells whether a server may not know the
     /// commands.
-    pub fn give_up(&mut self, why: NoAnswer, needs_upgrade: bool, shared: &Shared) {
+    pub(crate) fn give_up(&mut self, why: NoAnswer, needs_upgrade: bool, shared: &Shared) {
         // After a sweep, the usual errors would mislead.
         let own = match &self.answers {
             Answers::One(Answer::Swept(sweep)) => Some(sweep.unanswered()),
@@ -133,7 +133,7 @@ impl Item {
     }
 
     /// Writes what the client gets.
-    pub fn write(
+    pub(crate) fn write(
         &self,
         responses: &[Response],
         writer: &mut Writer,

@@ -94,7 +94,7 @@ pub(super) struct Request<'a> {
 impl<'a> Request<'a> {
     /// Adds an item with its commands. Returns false if the item belongs to a later request. This
     /// request must not be used any more then. The first item always fits.
-    pub fn add(&mut self, item: &Item, commands: &'a [Command], facts: Facts<'_>) -> bool {
+    pub(crate) fn add(&mut self, item: &Item, commands: &'a [Command], facts: Facts<'_>) -> bool {
         let may_share = !self.is_closed && item.sharing != Sharing::Alone;
         self.is_closed = item.sharing == Sharing::Alone;
         // The leader can keep a long reply out of the log only by ending the request before that

@@ -3,7 +3,7 @@
 use kvraft_host::resp::Arguments;
 
 #[derive(Clone, Copy)]
-pub struct Requirements {
+pub(crate) struct Requirements {
     pub is_write: bool,
     pub sharing: Sharing,
     pub extra: Extra,
@@ -11,7 +11,7 @@ pub struct Requirements {
 
 /// With which other commands a command can share a request to the store.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Sharing {
+pub(crate) enum Sharing {
     Any,
     /// It would change a value even if the response had no room for it. So the others must not
     /// return values.
@@ -22,7 +22,7 @@ pub enum Sharing {
 
 /// What a command needs beside its arguments. The sizes are upper limits.
 #[derive(Clone, Copy, Default)]
-pub struct Extra {
+pub(crate) struct Extra {
     /// What the commands for the store repeat.
     pub repeated: usize,
     /// The gap that the store may fill. This also counts as input of the client.
@@ -31,7 +31,7 @@ pub struct Extra {
 
 impl Extra {
     /// Returns how much room the command takes in a batch.
-    pub fn size(self, arguments: Arguments<'_>) -> usize {
+    pub(crate) fn size(self, arguments: Arguments<'_>) -> usize {
         arguments.size() + self.repeated + self.filled
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct Transaction {
 impl Transaction {
     /// Adds a command, for which `build` appends the commands of the store. If its arguments are
     /// invalid, its answer is an error.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         arguments: Arguments<'_>,
         Requirements { is_write, extra, .. }: Requirements,
@@ -45,7 +45,7 @@ impl Transaction {
     }
 
     /// Adds a command that needs no store.
-    pub fn add_local(&mut self, arguments: Arguments<'_>) {
+    pub(crate) fn add_local(&mut self, arguments: Arguments<'_>) {
         self.input += arguments.size();
         self.size += arguments.size();
         self.answers.push(Answer::Queued(Box::new(Copied::new(arguments))));

@@ -32,13 +32,13 @@ pub(crate) struct Watched {
 
 impl Watched {
     /// Returns the state in which the next transaction does nothing.
-    pub fn failed() -> Self {
+    pub(crate) fn failed() -> Self {
         Self { has_failed: true, ..Self::default() }
     }
 
     /// Adds keys with the store's responses. Returns the text of an error if there are more than
     /// the store remembers.
-    pub fn add(&mut self, keys: &[Bytes], responses: &[Response]) -> Result<(), String> {
+    pub(crate) fn add(&mut self, keys: &[Bytes], responses: &[Response]) -> Result<(), String> {
         self.has_failed |= responses.len() < keys.len();
         for (key, response) in keys.iter().zip(responses) {
             let Response::Integer(version) = response else {
@@ -62,7 +62,7 @@ impl Watched {
 
     /// Removes and returns the keys and their versions. Returns `None` if a `WATCH` has failed, so
     /// that a change may be unnoticed.
-    pub fn take_versions(&mut self) -> Option<Vec<(Bytes, i64)>> {
+    pub(crate) fn take_versions(&mut self) -> Option<Vec<(Bytes, i64)>> {
         let old = mem::replace(self, Self { conflicts: self.conflicts, ..Self::default() });
         self.was_conditional = !old.versions.is_empty();
         (!old.has_failed).then(|| old.versions.into_iter().collect())
@@ -70,19 +70,19 @@ impl Watched {
 
     /// Forgets the keys. A client that had some has given up its transaction, and needs no turn.
     /// Libraries also send `UNWATCH` after each `EXEC`.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         let conflicts = if self.versions.is_empty() { self.conflicts } else { 0 };
         *self = Self { conflicts, was_conditional: self.was_conditional, ..Self::default() };
     }
 
     /// Notes that a transaction has failed because a watched key had changed.
-    pub fn on_conflict(&mut self) {
+    pub(crate) fn on_conflict(&mut self) {
         self.conflicts = self.conflicts.saturating_add(1);
     }
 
     /// Notes that a transaction was done. If that has needed a turn, the keys are busy, so the next
     /// transaction gets one after a single failure.
-    pub fn on_success(&mut self) {
+    pub(crate) fn on_success(&mut self) {
         if !self.was_conditional {
             return;
         }
@@ -91,7 +91,7 @@ impl Watched {
     }
 
     /// Returns the command that asks for a turn for the keys of a `WATCH`, if the client needs one.
-    pub fn ask_for_turn(&self, keys: &[Bytes]) -> Option<Command> {
+    pub(crate) fn ask_for_turn(&self, keys: &[Bytes]) -> Option<Command> {
         let failed_turns = self.conflicts.checked_sub(FAILURES_BEFORE_TURN)?;
         if keys.len() > MAX_KEYS_IN_TURN {
             return None;

@@ -15,12 +15,12 @@ pub(super) fn value(value: &[u8], shared: &Shared) -> Result<Bytes, String> {
 }
 
 #[inline]
-pub fn key_fits(length: usize) -> Result<(), String> {
+pub(crate) fn key_fits(length: usize) -> Result<(), String> {
     fits(length, "key", MAX_KEY)
 }
 
 #[inline]
-pub fn value_fits(length: usize, shared: &Shared) -> Result<(), String> {
+pub(crate) fn value_fits(length: usize, shared: &Shared) -> Result<(), String> {
     fits(length, "value", shared.limits().value)
         .map_err(|why| why + &shared.limits().remedy("--max-value"))
 }

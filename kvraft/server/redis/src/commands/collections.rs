@@ -23,7 +23,7 @@ mod subsequence;
 
 use crate::entry::Entry;
 
-pub const GROUPS: &[(&str, &[Entry])] = &[
+pub(crate) const GROUPS: &[(&str, &[Entry])] = &[
     ("list", lists::COMMANDS),
     ("hash", hashes::COMMANDS),
     ("set", sets::COMMANDS),

@@ -15,7 +15,7 @@ use labgob::Bytes;
 /// Only the leader knows exactly at which time of day a key ends.
 const AT_LEADER: Route = Route::ByLevel(|_| true);
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     plain_write(
         "expire",
         -3,
@@ -105,7 +105,7 @@ fn expire(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>, time
 }
 
 /// Returns when a key expires, in milliseconds since 1970. Returns `None` if it never does.
-pub fn end_ms(db: &Db<'_>, key: &[u8]) -> Option<i64> {
+pub(crate) fn end_ms(db: &Db<'_>, key: &[u8]) -> Option<i64> {
     let end = db.now.saturating_add(db.draft.lifetime(key)?);
     Some(end.as_millis().try_into().unwrap_or(i64::MAX))
 }

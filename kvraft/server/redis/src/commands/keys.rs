@@ -26,7 +26,7 @@ const FLUSHALL_NOT_AT_ONCE: &str = "ERR this store has several groups, so it can
     databases at one moment: send FLUSHDB in each. After 'kvraft join --independent-databases', \
     FLUSHALL clears one after the other";
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     plain_write("del", -2, "Deletes keys, and returns how many there were", delete).keys(1, -1),
     plain_write("unlink", -2, "Like DEL", delete).keys(1, -1),
     plain_read("exists", -2, "Returns how many of the keys have a value", exists).keys(1, -1),

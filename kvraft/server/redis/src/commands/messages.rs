@@ -19,7 +19,7 @@ use kvraft_host::resp::Arguments;
 use kvraft_store::internal::calls::{Effect, Message};
 use labgob::Bytes;
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     write("publish", 3, "channel message", |db, words, out| publish(db, words, out, CHANNELS))
         .no_keys()
         .prepare(|arguments, _, shared, engine| {

@@ -16,7 +16,7 @@ use kvraft_store::{Command, Expires};
 use labgob::Bytes;
 use std::time::Duration;
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     read(DEADLINES, -2, "", deadlines).no_keys().route(Route::Internal),
     write(PUT_BACK, -5, "", put_back).no_keys().route(Route::Internal),
 ];

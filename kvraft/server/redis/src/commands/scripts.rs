@@ -26,7 +26,7 @@ use labgob::Bytes;
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     plain_write(
         "evalsha",
         -3,

@@ -25,7 +25,7 @@ use std::time::Duration;
 /// How long a probe may take. If it fails, its poll runs again.
 const MAX_PROBE_TIME: Duration = Duration::from_millis(10);
 
-pub const CONNECTION_COMMANDS: &[Entry] = &[
+pub(crate) const CONNECTION_COMMANDS: &[Entry] = &[
     local("ping", -1, "Returns PONG, or its argument", |client, arguments, _| {
         client.ping(arguments);
     })
@@ -79,7 +79,7 @@ pub const CONNECTION_COMMANDS: &[Entry] = &[
         .needs(Right::None),
 ];
 
-pub const SERVER_COMMANDS: &[Entry] = &[
+pub(crate) const SERVER_COMMANDS: &[Entry] = &[
     local("info", -1, "Describes the server: INFO [section ...]", |client, arguments, node| {
         if !client.answer_about_users(arguments) {
             client.info(arguments, node);

@@ -11,7 +11,7 @@ use kvraft::rsm::Stamp;
 use kvraft_host::resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_store::{Command, Existing, Expires, MAX_VALUE, OVERHEAD};
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     plain_read("get", 2, "Returns the value of a key", get),
     plain_write(
         "set",

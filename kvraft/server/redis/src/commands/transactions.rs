@@ -10,7 +10,7 @@ use kvraft_host::resp::Arguments;
 use kvraft_store::Command;
 use labgob::Bytes;
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     local(
         "multi",
         1,

@@ -36,34 +36,34 @@ pub(crate) struct Queue {
 
 impl Multi {
     #[inline]
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         matches!(self.phase, Phase::Open(_))
     }
 
     #[inline]
-    pub fn is_executing(&self) -> bool {
+    pub(crate) fn is_executing(&self) -> bool {
         matches!(self.phase, Phase::Executing)
     }
 
     /// Returns the open transaction.
     #[inline]
-    pub fn transaction(&self) -> Option<&Transaction> {
+    pub(crate) fn transaction(&self) -> Option<&Transaction> {
         if let Phase::Open(queue) = &self.phase { Some(&queue.transaction) } else { None }
     }
 
-    pub fn transaction_mut(&mut self) -> Option<&mut Transaction> {
+    pub(crate) fn transaction_mut(&mut self) -> Option<&mut Transaction> {
         if let Phase::Open(queue) = &mut self.phase { Some(&mut queue.transaction) } else { None }
     }
 
     /// Lets `EXEC` refuse the open transaction, if there is one.
-    pub fn abort(&mut self) {
+    pub(crate) fn abort(&mut self) {
         if let Phase::Open(queue) = &mut self.phase {
             queue.is_aborted = true;
         }
     }
 
     /// Ends the open transaction, and returns its commands.
-    pub fn close(&mut self) -> Option<Queue> {
+    pub(crate) fn close(&mut self) -> Option<Queue> {
         match mem::take(&mut self.phase) {
             Phase::Open(queue) => Some(queue),
             Phase::Outside | Phase::Executing => None,

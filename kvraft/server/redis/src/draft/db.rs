@@ -23,14 +23,14 @@ const WORK_PER_LOOK: usize = 64 << 10;
 const STEP: usize = 256;
 
 /// In the kind of a hash or a set, this bit says that the rows aren't sorted.
-pub const UNSORTED: u8 = 0x80;
+pub(crate) const UNSORTED: u8 = 0x80;
 
 /// Runs a command on a draft, and writes its reply. The number of its words fits its arity.
-pub type OnDraft = fn(&mut Db<'_>, &[Bytes], &mut Out) -> Done;
+pub(crate) type OnDraft = fn(&mut Db<'_>, &[Bytes], &mut Out) -> Done;
 
 /// The types of collections, with their stored kinds.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Type {
+pub(crate) enum Type {
     List = 1,
     Hash = 2,
     Set = 3,
@@ -39,7 +39,7 @@ pub enum Type {
 }
 
 impl Type {
-    pub fn of(value: &Value) -> Option<Self> {
+    pub(crate) fn of(value: &Value) -> Option<Self> {
         let Value::Collection(collection) = value else { return None };
         let all = [Self::List, Self::Hash, Self::Set, Self::SortedSet, Self::Stream];
         all.into_iter().find(|it| *it as u8 == collection.kind & !UNSORTED)
@@ -48,7 +48,7 @@ impl Type {
 
 /// What a command, a script or a transaction has done so far.
 #[derive(Default)]
-pub struct Spent {
+pub(crate) struct Spent {
     pub deadline: Duration,
     pub run: Run,
     work: Cell<usize>,
@@ -64,7 +64,7 @@ pub struct Spent {
 }
 
 /// A draft of the store, for the commands of an execution.
-pub struct Db<'a> {
+pub(crate) struct Db<'a> {
     /// The draft of the selected database.
     pub draft: Draft<'a>,
     pub database: u8,
@@ -90,7 +90,7 @@ pub struct Db<'a> {
 
 impl<'a> Db<'a> {
     /// Begins in database 0. `draft` makes the draft of a database.
-    pub fn new(
+    pub(crate) fn new(
         store: &'a Store,
         draft: fn(&'a Values, Stamp) -> Draft<'a>,
         stamp: Stamp,
@@ -120,7 +120,7 @@ impl<'a> Db<'a> {
 
     /// Lets the next commands use a database, as the earlier ones have left it.
     #[inline]
-    pub fn select(&mut self, database: u8) {
+    pub(crate) fn select(&mut self, database: u8) {
         if database == self.database {
             return;
         }
@@ -138,54 +138,54 @@ impl<'a> Db<'a> {
     }
 
     /// Returns whether the log has the time of day, so that all servers know its level.
-    pub fn has_logged_time(&self) -> bool {
+    pub(crate) fn has_logged_time(&self) -> bool {
         self.store.time_of_day(self.stamp).is_some()
     }
 
-    pub fn has_groups(&self) -> bool {
+    pub(crate) fn has_groups(&self) -> bool {
         self.store.membership().is_some()
     }
 
     /// Returns the only database that has pub/sub, if the others have none.
-    pub fn channel_database(&self) -> Option<u8> {
+    pub(crate) fn channel_database(&self) -> Option<u8> {
         self.store.membership()?.plan().channel_database()
     }
 
     /// Returns the size that all databases have after the effects.
     #[inline]
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let effect = self.others_cleared_at.and_then(|at| self.draft.effects().get(at));
         let others = if effect == Some(&Effect::ClearOthers) { 0 } else { self.size_of_others };
         others + self.draft.size()
     }
 
     /// Returns how much a command that takes jobs may add to a key, in a database with a limit.
-    pub fn room_for_workers(&self, key: &[u8]) -> Option<usize> {
+    pub(crate) fn room_for_workers(&self, key: &[u8]) -> Option<usize> {
         let quota = self.host.shared.quotas.get(self.database)?;
         let size = self.draft.size_after_evictions(quota.limit.policy, key);
         Some(quota.limit_for_workers().saturating_sub(size))
     }
 
     /// Clears all databases but the selected one. No other request may follow in this execution.
-    pub fn clear_others(&mut self) -> Done {
+    pub(crate) fn clear_others(&mut self) -> Done {
         self.others_cleared_at = Some(self.draft.effects().len());
         self.add(Effect::ClearOthers)
     }
 
     /// Ends the drafts, and returns the effects in each database.
-    pub fn into_effects(mut self) -> BTreeMap<u8, vec::IntoIter<Effect>> {
+    pub(crate) fn into_effects(mut self) -> BTreeMap<u8, vec::IntoIter<Effect>> {
         self.others.insert(self.database, self.draft);
         let drafts = self.others.into_iter();
         drafts.map(|(database, draft)| (database, draft.into_effects().into_iter())).collect()
     }
 
     /// Begins to count for the limits.
-    pub fn begin(&mut self, deadline: Duration) {
+    pub(crate) fn begin(&mut self, deadline: Duration) {
         self.spent = Spent { deadline, ..Spent::default() };
     }
 
     /// Does a command of the store that contains no call.
-    pub fn run(&mut self, command: &Command) -> Result<Response, Limit> {
+    pub(crate) fn run(&mut self, command: &Command) -> Result<Response, Limit> {
         let response = match command {
             Command::When { expected, versions, .. } if !self.draft.is_met(expected, versions) => {
                 Response::Value(None)
@@ -222,7 +222,7 @@ impl<'a> Db<'a> {
     }
 
     /// Counts bytes that the response will have.
-    pub fn count_reply(&mut self, bytes: usize) -> Result<(), Limit> {
+    pub(crate) fn count_reply(&mut self, bytes: usize) -> Result<(), Limit> {
         self.spent.reply_bytes += bytes;
         self.work(bytes)?;
         if self.spent.reply_bytes > self.limits.reply { Err(Limit::Reply) } else { Ok(()) }
@@ -230,7 +230,7 @@ impl<'a> Db<'a> {
 
     /// Lets `run` do a command of Redis. If that fails, its error replaces its reply.
     #[inline]
-    pub fn call(
+    pub(crate) fn call(
         &mut self,
         words: &[Bytes],
         out: &mut Out,
@@ -259,7 +259,7 @@ impl<'a> Db<'a> {
     }
 
     /// Does the plain form of a command, and writes its answer.
-    pub fn run_plain(&mut self, build: Build, words: &[Bytes], out: &mut Out) -> Done {
+    pub(crate) fn run_plain(&mut self, build: Build, words: &[Bytes], out: &mut Out) -> Done {
         let mut commands = Vec::new();
         let answer = build(Copied::of(words).arguments(), self.host.shared, &mut commands)?;
         let mut responses = Vec::with_capacity(commands.len());
@@ -277,32 +277,32 @@ impl<'a> Db<'a> {
 
     /// Counts a step that handles this many bytes. Each loop over rows must call this, or write to
     /// the reply.
-    pub fn work(&self, bytes: usize) -> Result<(), Limit> {
+    pub(crate) fn work(&self, bytes: usize) -> Result<(), Limit> {
         let work = self.spent.work.get() + bytes + STEP;
         self.spent.work.set(if work < WORK_PER_LOOK { work } else { 0 });
         if work < WORK_PER_LOOK || self.has_time() { Ok(()) } else { Err(Limit::Time) }
     }
 
     /// Returns whether a script has called the command. Also true in a dry run.
-    pub fn is_in_script(&self) -> bool {
+    pub(crate) fn is_in_script(&self) -> bool {
         self.interpreter.is_none()
     }
 
-    pub fn has_time(&self) -> bool {
+    pub(crate) fn has_time(&self) -> bool {
         let now = self.host.clock();
         now < self.spent.deadline && self.spent.run.goes_on(self.host, self.database, now)
     }
 
-    pub fn now_ms(&self) -> i64 {
+    pub(crate) fn now_ms(&self) -> i64 {
         self.now.as_millis() as i64
     }
 
-    pub fn type_of(&self, key: &[u8]) -> Option<Type> {
+    pub(crate) fn type_of(&self, key: &[u8]) -> Option<Type> {
         Type::of(self.draft.get(key)?)
     }
 
     /// Returns the rows of a key, and whether they are sorted. A missing key has none.
-    pub fn collection(&self, key: &[u8], of: Type) -> Done<(&Rows, bool)> {
+    pub(crate) fn collection(&self, key: &[u8], of: Type) -> Done<(&Rows, bool)> {
         match self.draft.get(key) {
             None => Ok((Rows::EMPTY, false)),
             Some(Value::Collection(it)) if it.kind & !UNSORTED == of as u8 => {
@@ -312,21 +312,21 @@ impl<'a> Db<'a> {
         }
     }
 
-    pub fn rows(&self, key: &[u8], of: Type) -> Done<&Rows> {
+    pub(crate) fn rows(&self, key: &[u8], of: Type) -> Done<&Rows> {
         Ok(self.collection(key, of)?.0)
     }
 
     /// Returns the first of some keys that has a value.
-    pub fn first_filled<'k>(&self, keys: &'k [Bytes], of: Type) -> Done<Option<&'k Bytes>> {
+    pub(crate) fn first_filled<'k>(&self, keys: &'k [Bytes], of: Type) -> Done<Option<&'k Bytes>> {
         let key = keys.iter().find(|key| self.draft.get(key).is_some());
         key.map(|key| self.rows(key, of).map(|_| key)).transpose()
     }
 
-    pub fn string(&self, key: &[u8]) -> Done<Option<&[u8]>> {
+    pub(crate) fn string(&self, key: &[u8]) -> Done<Option<&[u8]>> {
         Ok(self.draft.get(key).map(|it| it.string().ok_or(WRONG_TYPE)).transpose()?)
     }
 
-    pub fn add(&mut self, effect: Effect) -> Done {
+    pub(crate) fn add(&mut self, effect: Effect) -> Done {
         // A snapshot's part has whole rows, and a stream's entry can have many values.
         if let Effect::Splice { rows, .. } = &effect {
             let limit = (2 * self.limits.value + MAX_KEY).max(Limits::FIXED.effects);
@@ -338,7 +338,13 @@ impl<'a> Db<'a> {
     }
 
     /// Replaces some rows of a key with others.
-    pub fn splice(&mut self, key: &Bytes, kind: u8, old: Range<usize>, rows: Vec<Bytes>) -> Done {
+    pub(crate) fn splice(
+        &mut self,
+        key: &Bytes,
+        kind: u8,
+        old: Range<usize>,
+        rows: Vec<Bytes>,
+    ) -> Done {
         if old.is_empty() && rows.is_empty() {
             return Ok(());
         }
@@ -347,12 +353,12 @@ impl<'a> Db<'a> {
 
     /// Removes rows as a worker does. A producer that trims a log must not use the room that a full
     /// store keeps for workers.
-    pub fn consume(&mut self, key: &Bytes, kind: u8, old: Range<usize>) -> Done {
+    pub(crate) fn consume(&mut self, key: &Bytes, kind: u8, old: Range<usize>) -> Done {
         self.spent.has_consumed |= !old.is_empty();
         self.splice(key, kind, old, Vec::new())
     }
 
-    pub fn delete(&mut self, key: &Bytes) -> Done {
+    pub(crate) fn delete(&mut self, key: &Bytes) -> Done {
         if self.draft.get(key).is_some() {
             self.add(Effect::Delete { key: key.clone() })
         } else {
@@ -361,13 +367,13 @@ impl<'a> Db<'a> {
     }
 
     /// Returns a number of rows that no command can store.
-    pub fn too_many_rows(&self) -> usize {
+    pub(crate) fn too_many_rows(&self) -> usize {
         self.limits.effects / ROW_OVERHEAD + 1
     }
 
     /// Fails if these elements are too many for one command to store. Call this before copying
     /// them.
-    pub fn check_storable<'e>(&self, elements: impl Iterator<Item = &'e [u8]>) -> Done {
+    pub(crate) fn check_storable<'e>(&self, elements: impl Iterator<Item = &'e [u8]>) -> Done {
         let bytes: usize = elements.map(|element| element.len() + ROW_OVERHEAD).sum();
         ensure(bytes <= self.limits.effects, Limit::Effects)
     }

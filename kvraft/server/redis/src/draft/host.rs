@@ -21,7 +21,7 @@ const SIMULATED_LOOK: Duration = Duration::from_micros(500);
 
 /// Measures how long commands take. It never goes back.
 #[derive(Default)]
-pub struct Clock {
+pub(crate) struct Clock {
     /// `None` in a simulation.
     start: Cell<Option<SystemClock>>,
     pub simulated: Cell<Duration>,
@@ -29,13 +29,13 @@ pub struct Clock {
 
 impl Clock {
     /// Switches from simulated time to the system's clock.
-    pub fn make_real(&self) {
+    pub(crate) fn make_real(&self) {
         self.start.set(Some(SystemClock::now()));
     }
 
     /// Returns the time since the start. In a simulation, only this call advances it, so a long
     /// command times out at the same point in each run.
-    pub fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         if let Some(start) = self.start.get() {
             return start.elapsed();
         }
@@ -45,14 +45,14 @@ impl Clock {
 }
 
 /// The subscribers of a server, as `PUBLISH` sees them.
-pub trait Receivers {
+pub(crate) trait Receivers {
     /// Returns how often this server would deliver a message that is published in a database.
     fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize;
 }
 
 /// The scripts that a command or a transaction has begun.
 #[derive(Clone, Copy, Default)]
-pub enum Scripts {
+pub(crate) enum Scripts {
     #[default]
     None,
     One(Name),
@@ -62,7 +62,7 @@ pub enum Scripts {
 
 /// The command or transaction that is interrupted, as the connections see it.
 #[derive(Clone, Copy)]
-pub struct LongRun {
+pub(crate) struct LongRun {
     pub scripts: Scripts,
     pub database: u8,
     pub run_time: Duration,
@@ -71,7 +71,7 @@ pub struct LongRun {
 
 impl LongRun {
     /// Returns whether `SCRIPT KILL` or a stop may end it.
-    pub fn has_script(&self) -> bool {
+    pub(crate) fn has_script(&self) -> bool {
         !matches!(self.scripts, Scripts::None)
     }
 }
@@ -90,10 +90,10 @@ impl fmt::Display for LongRun {
 }
 
 /// Interrupts a run at a time of the [`Clock`]. Returns why it must end, if it must.
-pub type Interrupt<'a> = &'a dyn Fn(LongRun, Duration) -> Option<Limit>;
+pub(crate) type Interrupt<'a> = &'a dyn Fn(LongRun, Duration) -> Option<Limit>;
 
 /// The server on which a command runs.
-pub struct Host<'a> {
+pub(crate) struct Host<'a> {
     pub shared: &'a Shared,
     pub clock: &'a Clock,
     pub audience: &'a dyn Receivers,
@@ -105,7 +105,7 @@ pub struct Host<'a> {
 
 impl Host<'_> {
     /// Reads the clock.
-    pub fn clock(&self) -> Duration {
+    pub(crate) fn clock(&self) -> Duration {
         if let Some(watchdog) = self.watchdog {
             watchdog.on_progress();
         }
@@ -113,14 +113,14 @@ impl Host<'_> {
     }
 
     /// Notes that an execution begins or ends.
-    pub fn toggle_watchdog(&self) {
+    pub(crate) fn toggle_watchdog(&self) {
         if let Some(watchdog) = self.watchdog {
             watchdog.toggle();
         }
     }
 
     /// Returns a new generator of random numbers.
-    pub fn rng(&self) -> Rng {
+    pub(crate) fn rng(&self) -> Rng {
         Rng::new(self.shared.rng().next_u64())
     }
 }

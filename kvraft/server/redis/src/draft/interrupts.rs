@@ -19,7 +19,7 @@ const MAX_PAUSE: Duration = Duration::from_millis(200);
 const PAUSE_PER_LENGTH: u32 = 10;
 
 /// What an execution needs to interrupt its runs.
-pub struct Interrupts<'a> {
+pub(crate) struct Interrupts<'a> {
     pub serve: RefCell<ServeUrgent<'a>>,
     /// Has the run for the length of an interrupt.
     pub shown: &'a Cell<Option<LongRun>>,
@@ -29,7 +29,7 @@ pub struct Interrupts<'a> {
 
 /// One run of a command or a transaction. Its times are by the clock of commands.
 #[derive(Default)]
-pub struct Run {
+pub(crate) struct Run {
     scripts: Scripts,
     /// The first reading of the clock. Most runs end before that.
     began: Cell<Option<Duration>>,
@@ -39,7 +39,7 @@ pub struct Run {
 }
 
 impl Run {
-    pub fn on_script(&mut self, name: Name) {
+    pub(crate) fn on_script(&mut self, name: Name) {
         self.scripts = match self.scripts {
             Scripts::None => Scripts::One(name),
             _ => Scripts::Several(name),
@@ -47,7 +47,7 @@ impl Run {
     }
 
     /// Interrupts the run if that is due. Returns whether it may go on.
-    pub fn goes_on(&self, host: &Host<'_>, database: u8, now: Duration) -> bool {
+    pub(crate) fn goes_on(&self, host: &Host<'_>, database: u8, now: Duration) -> bool {
         let began = self.began.get().unwrap_or(now);
         self.began.set(Some(began));
         let first = || began + LONG.min(host.shared.limits().run_time / 2);
@@ -75,7 +75,7 @@ impl Run {
 
 impl Interrupts<'_> {
     /// Answers the urgent commands of clients. Returns why the run must end, if it must.
-    pub fn run(&self, shared: &Shared, run: LongRun, now: Duration) -> Option<Limit> {
+    pub(crate) fn run(&self, shared: &Shared, run: LongRun, now: Duration) -> Option<Limit> {
         let now = self.began.0 + now.saturating_sub(self.began.1);
         // The delay after failed logins must pass.
         shared.step_time.set(Some(now));

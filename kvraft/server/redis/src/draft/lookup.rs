@@ -9,13 +9,13 @@ use labgob::Bytes;
 
 /// What a script may do with the data.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Access {
+pub(crate) enum Access {
     ReadOnly,
     ReadWrite,
 }
 
 /// Finds a command by its first word, and checks the number of its words.
-pub trait Lookup {
+pub(crate) trait Lookup {
     /// Returns a client's command. Fails with the error for the client.
     fn for_client(&self, words: &[Bytes]) -> Done<&'static dyn Runnable>;
 
@@ -27,7 +27,7 @@ pub trait Lookup {
 }
 
 /// A command that the leader can run.
-pub trait Runnable {
+pub(crate) trait Runnable {
     /// Runs the command. The number of its words must fit its arity.
     fn run_on_draft(&self, db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done;
 }

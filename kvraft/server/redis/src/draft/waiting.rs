@@ -14,7 +14,7 @@ use labgob::Bytes;
 use std::time::Duration;
 
 /// The keys that a command waits for, and how long.
-pub struct Wait {
+pub(crate) struct Wait {
     /// It may get a reply when one of these has changed.
     pub keys: Vec<Bytes>,
     /// `None` if it waits for ever.
@@ -74,7 +74,7 @@ impl Wait {
 
     /// Returns the command that puts back the elements of a reply. `None` if the reply has none, or
     /// if the store still has them. `deadlines` is the reply to [`DEADLINES`] for the keys.
-    pub fn put_back(&self, reply: &[u8], deadlines: &[u8]) -> Option<Vec<Bytes>> {
+    pub(crate) fn put_back(&self, reply: &[u8], deadlines: &[u8]) -> Option<Vec<Bytes>> {
         let name = self.put_back?;
         // The strings and the doubles of the reply, however they nest.
         let values = tokens(reply).filter(|it| matches!(it.kind, b'$' | b','));

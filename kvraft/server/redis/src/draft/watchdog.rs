@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const FREEZE: Duration = Duration::from_millis(500);
 
 /// Watches executions from a thread of its own, which ends when the watchdog is dropped.
-pub struct Watchdog {
+pub(crate) struct Watchdog {
     /// Counts the beginnings and the ends of executions, and their progress twice. It is odd while
     /// one runs.
     toggles: Arc<AtomicU64>,
@@ -25,7 +25,7 @@ pub struct Watchdog {
 
 impl Watchdog {
     /// Starts the thread. It ends the process if an execution shows no progress for this long.
-    pub fn start(limit: Duration) -> Self {
+    pub(crate) fn start(limit: Duration) -> Self {
         Self::with(limit, move || {
             log::error!(
                 "a command or a script has hung for {limit:?}, and can't be interrupted, so \
@@ -66,18 +66,18 @@ impl Watchdog {
     }
 
     /// Returns whether the process was frozen since the execution began.
-    pub fn was_frozen(&self) -> bool {
+    pub(crate) fn was_frozen(&self) -> bool {
         self.was_frozen.load(Relaxed)
     }
 
     /// Notes that the execution goes on.
     #[inline]
-    pub fn on_progress(&self) {
+    pub(crate) fn on_progress(&self) {
         self.toggles.fetch_add(2, Relaxed);
     }
 
     /// Notes that an execution begins or ends.
-    pub fn toggle(&self) {
+    pub(crate) fn toggle(&self) {
         self.toggles.fetch_add(1, Relaxed);
         self.was_frozen.store(false, Relaxed);
     }

@@ -79,7 +79,7 @@ struct Leader {
 }
 
 #[derive(Default)]
-pub struct Clocks {
+pub(crate) struct Clocks {
     leader: Option<Leader>,
     /// Steps before this time do nothing, unless there is news.
     look_at: Option<Instant>,
@@ -88,7 +88,12 @@ pub struct Clocks {
 impl Clocks {
     /// Answers questions, and lets a leader ask and log when that is due.
     #[inline]
-    pub fn advance(&mut self, server: &mut Server<Store>, cx: &mut Cx<'_, Store>, shared: &Shared) {
+    pub(crate) fn advance(
+        &mut self,
+        server: &mut Server<Store>,
+        cx: &mut Cx<'_, Store>,
+        shared: &Shared,
+    ) {
         server.provide_time_of_day();
         let term = server.server().leading_term();
         if term != self.leader.as_ref().map(|it| it.term) {
@@ -134,7 +139,7 @@ impl Clocks {
         }
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         let leader = self.leader.as_ref()?;
         leader.own_answer.map(|(at, _)| at + Duration::from_nanos(1)).or(leader.ask_at)
     }

@@ -50,7 +50,7 @@ const PANICKED: &str =
     "-ERR nothing was done, because of a bug in the server: see the leader's log\r\n";
 
 /// Returns the responses to the first reads of an execution.
-pub fn run_reads(
+pub(crate) fn run_reads(
     store: &Store,
     execution: &Execution<'_, Command>,
     host: &Host<'_>,
@@ -89,7 +89,7 @@ fn route_of(request: &Command) -> Option<&Route> {
 }
 
 /// Returns what to log for the first writes of an execution, or why they are refused.
-pub fn run_writes(
+pub(crate) fn run_writes(
     store: &Store,
     execution: &Execution<'_, Command>,
     host: &Host<'_>,

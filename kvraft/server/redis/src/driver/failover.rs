@@ -36,7 +36,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const GUESS_SECONDS: u64 = 3;
 
 #[derive(Default)]
-pub struct Failover {
+pub(crate) struct Failover {
     /// Whether to disconnect clients even if Sentinel isn't in use.
     pub always_disconnects: bool,
     /// `None` until the first look.
@@ -78,7 +78,7 @@ impl Driver {
 }
 
 impl Failover {
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
@@ -148,13 +148,13 @@ impl Failover {
     }
 
     #[inline]
-    pub fn is_asking(&self) -> bool {
+    pub(crate) fn is_asking(&self) -> bool {
         self.report.is_some()
     }
 
     /// Takes the leader's choice. Returns any other result.
     #[inline]
-    pub fn on_finished(
+    pub(crate) fn on_finished(
         &mut self,
         server: &mut Server<Store>,
         shared: &Shared,
@@ -238,7 +238,7 @@ impl Failover {
         }
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.next_look
     }
 }

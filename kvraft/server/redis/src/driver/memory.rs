@@ -24,7 +24,7 @@ struct LogInterval {
 }
 
 #[derive(Default)]
-pub struct Reclaimer {
+pub(crate) struct Reclaimer {
     /// When to free more rows. `None` if the last step has found none.
     next_free: Option<Instant>,
     /// `None` while the log is short.
@@ -32,7 +32,7 @@ pub struct Reclaimer {
 }
 
 impl Reclaimer {
-    pub fn advance(&mut self, server: &mut Server<Store>, cx: &mut Cx<'_, Store>) {
+    pub(crate) fn advance(&mut self, server: &mut Server<Store>, cx: &mut Cx<'_, Store>) {
         // Below this level, the store has never had a collection.
         if server.server().disk_level() >= LEVEL && self.next_free.is_none_or(|at| at <= cx.now) {
             let has_freed = server.unrecorded_service().free_garbage();
@@ -60,7 +60,7 @@ impl Reclaimer {
         self.log_interval = Some(LogInterval { end: cx.now + LOG_INTERVAL, bytes_at_start });
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.log_interval.map(|it| it.end).into_iter().chain(self.next_free).min()
     }
 }

@@ -10,7 +10,7 @@ const MAX_ROWS: usize = 64;
 
 /// Replaces the effects of a draft by fewer that make the same change. No splice may begin beyond
 /// the end of its collection.
-pub fn merge(effects: &mut Vec<Effect>) {
+pub(crate) fn merge(effects: &mut Vec<Effect>) {
     effects.dedup_by(|next, previous| absorb(previous, next));
     if effects.len() > 1 {
         drop_overwritten_values(effects);

@@ -70,7 +70,7 @@ impl Default for Poller {
 
 /// The polls of a server's clients.
 #[derive(Default)]
-pub struct Polls {
+pub(crate) struct Polls {
     /// By the session of the gateway.
     pollers: Vec<Poller>,
     /// The polls whose probes have failed, with their sessions.
@@ -80,13 +80,13 @@ pub struct Polls {
 impl Polls {
     /// Returns whether a client has ever polled. From then on, all results must pass here.
     #[inline]
-    pub fn is_used(&self) -> bool {
+    pub(crate) fn is_used(&self) -> bool {
         !self.pollers.is_empty()
     }
 
     /// Returns what to send for a client's command: the command, or a probe for it.
     #[inline]
-    pub fn on_start(&mut self, session: usize, command: Command) -> Command {
+    pub(crate) fn on_start(&mut self, session: usize, command: Command) -> Command {
         if !is_poll(&command) || command.is_read() {
             return command;
         }
@@ -106,7 +106,7 @@ impl Polls {
 
     /// Takes a result. Returns it unless a failed probe is repeated as a write.
     #[inline]
-    pub fn on_finished(
+    pub(crate) fn on_finished(
         &mut self,
         store: &Store,
         finished: Finished<Response>,
@@ -145,11 +145,11 @@ impl Polls {
 
     /// Returns a poll that must be sent as a write, with its session.
     #[inline]
-    pub fn next_repeat(&mut self) -> Option<(usize, Command)> {
+    pub(crate) fn next_repeat(&mut self) -> Option<(usize, Command)> {
         self.repeats.pop_front()
     }
 
-    pub fn on_withdrawn(&mut self, session: usize) {
+    pub(crate) fn on_withdrawn(&mut self, session: usize) {
         if let Some(poller) = self.pollers.get_mut(session)
             && matches!(poller.request, Request::Probe(_))
         {
@@ -158,7 +158,7 @@ impl Polls {
     }
 
     /// Notes that a client has left. The session's next client may go on with its polls.
-    pub fn on_close(&mut self, session: usize) {
+    pub(crate) fn on_close(&mut self, session: usize) {
         if let Some(poller) = self.pollers.get_mut(session) {
             poller.request = Request::Other;
         }

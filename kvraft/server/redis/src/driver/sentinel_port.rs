@@ -18,7 +18,7 @@ const FIRST_NUMBER: usize = usize::MAX / 2;
 /// A client is disconnected if its incomplete command takes more memory than this.
 const MAX_INPUT: usize = 16 << 10;
 
-pub struct SentinelPort {
+pub(crate) struct SentinelPort {
     pub sockets: SidePort<Client>,
     needs_login: bool,
     connect: Box<dyn FnMut() -> Connection>,
@@ -26,7 +26,7 @@ pub struct SentinelPort {
 }
 
 impl SentinelPort {
-    pub fn serve(&mut self, server: &Server<Store>, founders: &[String], now: Instant) {
+    pub(crate) fn serve(&mut self, server: &Server<Store>, founders: &[String], now: Instant) {
         let connect = |number, address| {
             let mut connection = (self.connect)();
             connection.is_at_sentinel_port = true;
@@ -45,7 +45,7 @@ impl SentinelPort {
     }
 
     /// Serves the port during a long command.
-    pub fn serve_without_events(
+    pub(crate) fn serve_without_events(
         &mut self,
         server: &Server<Store>,
         founders: &[String],
@@ -57,14 +57,14 @@ impl SentinelPort {
 
     /// Takes its own connections out of those that have been woken.
     #[cold]
-    pub fn take_own(&mut self, woken: &mut Vec<usize>) {
+    pub(crate) fn take_own(&mut self, woken: &mut Vec<usize>) {
         for number in woken.extract_if(.., |it| *it >= FIRST_NUMBER) {
             self.sockets.wake(number - FIRST_NUMBER);
         }
     }
 }
 
-pub struct Client(Connection);
+pub(crate) struct Client(Connection);
 
 impl Client {
     fn answer(&mut self, input: &[u8], cluster: &ClusterView) {

@@ -23,7 +23,7 @@ impl Hub {
     /// 6. Begins one catch-up for all clients that need it, including the waiters of step 3.
     /// 7. Sends the operations that the earlier steps have queued. Only this changes the server, so
     ///    they all see the same state of the replica.
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,

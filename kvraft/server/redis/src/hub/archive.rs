@@ -32,7 +32,7 @@ struct Fetch {
 }
 
 #[derive(Default)]
-pub struct Archive {
+pub(crate) struct Archive {
     messages: BTreeMap<Place, Message>,
     /// When each has come, in that order.
     arrivals: VecDeque<(Instant, Place)>,
@@ -46,7 +46,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    pub fn add(&mut self, place: Place, message: Message, now: Instant) {
+    pub(crate) fn add(&mut self, place: Place, message: Message, now: Instant) {
         self.bytes += message.size();
         self.messages.insert(place, message);
         self.arrivals.push_back((now, place));
@@ -54,18 +54,24 @@ impl Archive {
     }
 
     /// Iterates over the messages that follow a place without a gap.
-    pub fn after(&self, (database, last): Place) -> impl Iterator<Item = &Message> {
+    pub(crate) fn after(&self, (database, last): Place) -> impl Iterator<Item = &Message> {
         (1..).map_while(move |step| self.messages.get(&(database, last.checked_add(step)?)))
     }
 
-    pub fn add_fetch(&mut self, visit: u64, after: Place, now: Instant) {
+    pub(crate) fn add_fetch(&mut self, visit: u64, after: Place, now: Instant) {
         self.fetches.push(Fetch { visit, after, until: now + MAX_VISIT });
         self.has_news = true;
     }
 
     /// Answers the fetches that needn't wait any longer, and drops old messages. A server without
     /// a leader can't tell that there are no messages.
-    pub fn advance(&mut self, now: Instant, store: &Store, has_leader: bool, to: &mut Operations) {
+    pub(crate) fn advance(
+        &mut self,
+        now: Instant,
+        store: &Store,
+        has_leader: bool,
+        to: &mut Operations,
+    ) {
         let is_due = self.fetches.first().is_some_and(|it| it.until <= now);
         if std::mem::take(&mut self.has_news) || is_due {
             for fetch in std::mem::take(&mut self.fetches) {
@@ -94,7 +100,7 @@ impl Archive {
     }
 
     /// Gives all messages their whole time again, because a busy server can't fetch them.
-    pub fn restart_ages(&mut self, now: Instant) {
+    pub(crate) fn restart_ages(&mut self, now: Instant) {
         self.restarted_at = Some(now);
     }
 
@@ -115,7 +121,7 @@ impl Archive {
         packed
     }
 
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let oldest = self.arrivals.front().map(|(at, _)| self.expiry(*at));
         oldest.into_iter().chain(self.fetches.first().map(|it| it.until)).min()
     }

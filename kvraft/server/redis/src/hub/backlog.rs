@@ -21,7 +21,7 @@ const WORK_PER_TURN: usize = 4 << 20;
 const COPY_COST: usize = 1 << 10;
 
 #[derive(Default)]
-pub struct PendingMessages {
+pub(crate) struct PendingMessages {
     /// In the order of the log.
     messages: VecDeque<Published>,
     bytes: usize,
@@ -33,20 +33,20 @@ pub struct PendingMessages {
 }
 
 impl PendingMessages {
-    pub fn add(&mut self, published: Published) {
+    pub(crate) fn add(&mut self, published: Published) {
         self.bytes += published.message.size();
         self.messages.push_back(published);
     }
 
     /// Returns whether messages come faster than the server delivers them.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         // One message may be longer than the limit.
         let first = self.messages.front().map_or(0, |it| it.message.size());
         self.bytes - first > MAX_NOTIFICATION_BYTES
     }
 
     /// Drops all messages, and frees their memory.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.messages = VecDeque::new();
         self.bytes = 0;
         self.receivers = VecDeque::new();
@@ -54,18 +54,18 @@ impl PendingMessages {
     }
 
     /// Returns whether the latest [`deliver`](Self::deliver) has left messages for the next turn.
-    pub fn is_paused(&self) -> bool {
+    pub(crate) fn is_paused(&self) -> bool {
         self.is_paused
     }
 
     #[inline]
-    pub fn begin_turn(&mut self) {
+    pub(crate) fn begin_turn(&mut self) {
         self.work = 0;
     }
 
     /// Delivers the messages up to the entry `last`, or pauses when this turn has done enough.
     /// `on_message` sees each one first, and returns whether it has taken long.
-    pub fn deliver(
+    pub(crate) fn deliver(
         &mut self,
         last: Index,
         subscribers: &Subscribers,

@@ -27,19 +27,19 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// If a catch-up takes this long, the server disconnects its waiters and subscribers.
-pub const MAX_LAG: Duration = Duration::from_secs(10);
+pub(crate) const MAX_LAG: Duration = Duration::from_secs(10);
 
 /// How many catch-ups can be under way. Clients that come meanwhile share the next one.
 const MAX_CATCH_UPS: usize = 8;
 
 /// A client's command that subscribes or unsubscribes.
-pub struct SubscriptionChange {
+pub(crate) struct SubscriptionChange {
     pub client: SharedMailbox,
     pub command: Copied,
 }
 
 /// The clients that wait for one catch-up.
-pub struct Clients {
+pub(crate) struct Clients {
     pub waiters: Vec<WaiterId>,
     pub changes: Vec<SubscriptionChange>,
 }
@@ -63,7 +63,7 @@ struct CatchUp {
 
 /// The catch-ups of a server. They end in the order in which they began.
 #[derive(Default)]
-pub struct CatchUps {
+pub(crate) struct CatchUps {
     /// The database whose count of messages stands for the log, if they are those of a feed.
     feed: Option<u8>,
     under_way: VecDeque<CatchUp>,
@@ -74,45 +74,45 @@ pub struct CatchUps {
 }
 
 impl CatchUps {
-    pub fn new(feed: Option<u8>) -> Self {
+    pub(crate) fn new(feed: Option<u8>) -> Self {
         Self { feed, ..Self::default() }
     }
 
     /// Returns the entry of the oldest catch-up, once the leader has named it.
-    pub fn first_target(&self) -> Option<Index> {
+    pub(crate) fn first_target(&self) -> Option<Index> {
         if let Target::Known(entry) = self.under_way.front()?.target { Some(entry) } else { None }
     }
 
     /// Returns whether any client waits for a change of its subscriptions.
-    pub fn has_changes(&self) -> bool {
+    pub(crate) fn has_changes(&self) -> bool {
         self.has_new_changes() || self.under_way.iter().any(|it| !it.clients.changes.is_empty())
     }
 
     /// Returns whether no catch-up is under way.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.under_way.is_empty()
     }
 
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.under_way.len() < MAX_CATCH_UPS
     }
 
-    pub fn has_new_changes(&self) -> bool {
+    pub(crate) fn has_new_changes(&self) -> bool {
         !self.new_changes.is_empty()
     }
 
     /// Schedules a check, unless one is scheduled already.
-    pub fn schedule_check(&mut self, now: Instant) {
+    pub(crate) fn schedule_check(&mut self, now: Instant) {
         self.next_check.get_or_insert(now + CHECK_INTERVAL);
     }
 
     /// Returns whether a check is due. It returns `true` once for each check.
-    pub fn take_due_check(&mut self, now: Instant) -> bool {
+    pub(crate) fn take_due_check(&mut self, now: Instant) -> bool {
         self.next_check.take_if(|at| *at <= now).is_some()
     }
 
     /// Begins a catch-up for `waiters`, and for the new changes of subscriptions.
-    pub fn begin(
+    pub(crate) fn begin(
         &mut self,
         now: Instant,
         applied: Index,
@@ -132,7 +132,12 @@ impl CatchUps {
     }
 
     /// Takes the leader's answer. A catch-up that never gets one becomes overdue.
-    pub fn on_result(&mut self, id: u64, operation: &Operation, result: &OperationResult) -> Next {
+    pub(crate) fn on_result(
+        &mut self,
+        id: u64,
+        operation: &Operation,
+        result: &OperationResult,
+    ) -> Next {
         let Some(catch_up) = self.under_way.iter_mut().find(|it| it.id == id) else {
             // It was abandoned.
             return Next::End;
@@ -153,7 +158,7 @@ impl CatchUps {
     /// 1. A client subscribes. The leader answers "entry 7", but the answer is slow.
     /// 2. The replica applies the message in entry 8, and delivers it to the old subscribers.
     /// 3. The answer arrives. The subscription begins at entry 7, and yet lacks entry 8.
-    pub fn last_entry_to_deliver(&self, applied: Index) -> Index {
+    pub(crate) fn last_entry_to_deliver(&self, applied: Index) -> Index {
         let Some(next) = self.under_way.iter().find(|it| !it.clients.changes.is_empty()) else {
             return applied;
         };
@@ -166,7 +171,11 @@ impl CatchUps {
     ///
     /// `has_earlier_messages` says that messages up to that entry aren't delivered yet. Changes of
     /// subscriptions must wait for those. Waiters alone needn't.
-    pub fn pop_done(&mut self, applied: Index, has_earlier_messages: bool) -> Option<Clients> {
+    pub(crate) fn pop_done(
+        &mut self,
+        applied: Index,
+        has_earlier_messages: bool,
+    ) -> Option<Clients> {
         let oldest = self.under_way.front()?;
         let Target::Known(entry) = oldest.target else { return None };
         if applied < entry {
@@ -179,19 +188,19 @@ impl CatchUps {
     }
 
     /// Gives the catch-ups under way their whole time again, because a server is busy.
-    pub fn restart_deadlines(&mut self, now: Instant) {
+    pub(crate) fn restart_deadlines(&mut self, now: Instant) {
         for catch_up in &mut self.under_way {
             catch_up.began = now;
         }
     }
 
     /// Returns whether the oldest catch-up has taken too long.
-    pub fn is_overdue(&self, now: Instant) -> bool {
+    pub(crate) fn is_overdue(&self, now: Instant) -> bool {
         self.under_way.front().is_some_and(|it| now >= it.began + MAX_LAG)
     }
 
     /// Ends all catch-ups under way, and disconnects the clients whose changes waited for them.
-    pub fn abandon(&mut self, notifier: &mut Notifier) {
+    pub(crate) fn abandon(&mut self, notifier: &mut Notifier) {
         self.next_check = None;
         for catch_up in self.under_way.drain(..) {
             for change in catch_up.clients.changes {
@@ -201,7 +210,7 @@ impl CatchUps {
     }
 
     /// Disconnects all clients that wait for a change of their subscriptions.
-    pub fn drop_changes(&mut self, notifier: &mut Notifier) {
+    pub(crate) fn drop_changes(&mut self, notifier: &mut Notifier) {
         let lists = self.under_way.iter_mut().map(|it| &mut it.clients.changes);
         for change in lists.chain([&mut self.new_changes]).flat_map(mem::take) {
             notifier.disconnect(&change.client);
@@ -209,7 +218,7 @@ impl CatchUps {
     }
 
     /// Returns when the next check is due, or a catch-up becomes overdue.
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let overdue = self.under_way.front().map(|it| it.began + MAX_LAG);
         overdue.into_iter().chain(self.next_check).min()
     }

@@ -13,7 +13,7 @@ use raft::Index;
 /// Without groups, a server has one of these, in the order of its log. With groups, each database
 /// has its own in a [feed](super::feeds), and the numbers of its messages stand for entries.
 #[derive(Default)]
-pub struct Channels {
+pub(crate) struct Channels {
     pub subscribers: Subscribers,
     pub backlog: PendingMessages,
     pub queries: Queries,
@@ -22,7 +22,7 @@ pub struct Channels {
 
 impl Channels {
     /// Creates the channels of a feed, or with `None` those of the server's own log.
-    pub fn new(feed: Option<u8>) -> Self {
+    pub(crate) fn new(feed: Option<u8>) -> Self {
         Self { queries: Queries::new(feed), catch_ups: CatchUps::new(feed), ..Self::default() }
     }
 
@@ -31,7 +31,7 @@ impl Channels {
     ///
     /// A subscription begins or ends at the entry of its catch-up. So the messages up to that entry
     /// go to the old subscribers, then the change is confirmed, and then the later messages follow.
-    pub fn deliver_and_confirm(
+    pub(crate) fn deliver_and_confirm(
         &mut self,
         applied: Index,
         shared: &Shared,
@@ -58,7 +58,7 @@ impl Channels {
     }
 
     /// Drops the messages that aren't delivered yet, and disconnects all subscribers.
-    pub fn drop_messages(&mut self, why: &str, notifier: &mut Notifier) {
+    pub(crate) fn drop_messages(&mut self, why: &str, notifier: &mut Notifier) {
         if !self.subscribers.is_empty() {
             log::warn!("disconnected subscribers, because they would miss messages: {why}");
         }
@@ -67,12 +67,12 @@ impl Channels {
     }
 
     /// Also disconnects the clients that are about to subscribe.
-    pub fn disconnect(&mut self, why: &str, notifier: &mut Notifier) {
+    pub(crate) fn disconnect(&mut self, why: &str, notifier: &mut Notifier) {
         self.drop_messages(why, notifier);
         self.catch_ups.abandon(notifier);
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         if self.backlog.is_paused() {
             return Some(Instant::ZERO);
         }

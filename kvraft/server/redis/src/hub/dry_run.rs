@@ -18,13 +18,13 @@ const TIME_LIMIT: Duration = Duration::from_millis(25);
 ///
 /// The commands change only a draft. A later command sees what the earlier ones have taken from
 /// it, so one element wakes one waiter.
-pub struct DryRun<'a> {
+pub(crate) struct DryRun<'a> {
     db: Db<'a>,
 }
 
 impl<'a> DryRun<'a> {
     /// Begins with the present state of a replica.
-    pub fn new(store: &'a Store, host: &'a Host<'a>) -> Self {
+    pub(crate) fn new(store: &'a Store, host: &'a Host<'a>) -> Self {
         let limits = host.shared.limits();
         let mut db = Db::new(store, Draft::for_reads, Stamp::default(), limits, host, None);
         db.begin(host.clock() + TIME_LIMIT);
@@ -32,17 +32,17 @@ impl<'a> DryRun<'a> {
     }
 
     /// Selects the database of the next commands and keys.
-    pub fn select(&mut self, database: u8) {
+    pub(crate) fn select(&mut self, database: u8) {
         self.db.select(database);
     }
 
     /// Returns whether this key, as it is after the commands so far, can end a wait.
-    pub fn may_wake(&self, key: &[u8], wait: &Wait) -> bool {
+    pub(crate) fn may_wake(&self, key: &[u8], wait: &Wait) -> bool {
         (wait.may_wake)(&self.db, key, wait)
     }
 
     /// Runs a command, and returns whether its reply isn't null. An error counts as a reply.
-    pub fn has_reply(&mut self, run: OnDraft, words: &[Bytes]) -> bool {
+    pub(crate) fn has_reply(&mut self, run: OnDraft, words: &[Bytes]) -> bool {
         // The commands share the deadline. The other limits apply to each command alone.
         self.db.begin(self.db.spent.deadline);
         if !self.db.has_time() {
@@ -54,17 +54,17 @@ impl<'a> DryRun<'a> {
     }
 
     /// Returns how many changes the commands so far have made.
-    pub fn changes(&self) -> usize {
+    pub(crate) fn changes(&self) -> usize {
         self.db.draft.effects().len()
     }
 
     /// Returns whether a key has no value, after the commands so far.
-    pub fn is_missing(&self, key: &[u8]) -> bool {
+    pub(crate) fn is_missing(&self, key: &[u8]) -> bool {
         self.db.draft.get(key).is_none()
     }
 
     /// Replaces the words that mean "from now on", such as the `$` of `XREAD`.
-    pub fn fix_start(&self, wait: &Wait, words: &mut [Bytes]) {
+    pub(crate) fn fix_start(&self, wait: &Wait, words: &mut [Bytes]) {
         (wait.fix_start)(&self.db, words);
     }
 }

@@ -23,7 +23,7 @@ const LOSS: &str = "the group of their database was given up";
 const LAG: &str = "this server hasn't caught up with the group of their database for ten seconds";
 
 #[derive(Default)]
-pub struct Feed {
+pub(crate) struct Feed {
     database: u8,
     pub channels: Channels,
     /// The number of the last message that it has taken. `None` until its first catch-up has an
@@ -35,7 +35,7 @@ pub struct Feed {
 }
 
 impl Feed {
-    pub fn new(database: u8) -> Self {
+    pub(crate) fn new(database: u8) -> Self {
         Self { database, channels: Channels::new(Some(database)), ..Self::default() }
     }
 
@@ -45,12 +45,17 @@ impl Feed {
     }
 
     /// Returns whether a fetch of the messages after this number is still of use.
-    pub fn is_at(&self, position: u64) -> bool {
+    pub(crate) fn is_at(&self, position: u64) -> bool {
         self.position == Some(position)
     }
 
     /// Takes the end of the fetch of the messages after a number.
-    pub fn on_fetched(&mut self, after: u64, answer: Option<Answer>, notifier: &mut Notifier) {
+    pub(crate) fn on_fetched(
+        &mut self,
+        after: u64,
+        answer: Option<Answer>,
+        notifier: &mut Notifier,
+    ) {
         self.is_fetching = false;
         match answer {
             _ if !self.is_at(after) => {}
@@ -79,14 +84,14 @@ impl Feed {
     ///
     /// 1. The feed has taken message 20, and the group is given up.
     /// 2. The next group counts from zero, so the feed skips its first 20 messages.
-    pub fn follow_era(&mut self, era: u64, notifier: &mut Notifier) {
+    pub(crate) fn follow_era(&mut self, era: u64, notifier: &mut Notifier) {
         if era > self.era && self.position.is_some() {
             self.disconnect(LOSS, notifier);
         }
         self.era = self.era.max(era);
     }
 
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         now: Instant,
         (store, archive): (&Store, &Archive),

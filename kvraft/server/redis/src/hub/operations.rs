@@ -26,7 +26,7 @@ const GATEWAY_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often an operation is repeated, at most. Each time can take [`GATEWAY_TIMEOUT`].
 const MAX_REPEATS: u32 = 100;
 
-pub type OperationResult = Result<Outcome<Response>, NoAnswer>;
+pub(crate) type OperationResult = Result<Outcome<Response>, NoAnswer>;
 
 /// What stands between a server's clients and its gateway, and knows where the databases are.
 pub trait Router {
@@ -86,12 +86,12 @@ pub trait Router {
 }
 
 /// Returns a command that the leader runs.
-pub fn call(words: Vec<Bytes>, mode: Mode) -> Command {
+pub(crate) fn call(words: Vec<Bytes>, mode: Mode) -> Command {
     Command::Call(Call { words, mode, is_resp3: false, has_script: false })
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum OperationKind {
+pub(crate) enum OperationKind {
     /// Runs the command of this waiter once, without blocking.
     Try(WaiterId),
     /// Returns to the store what a try has popped for a client that has left.
@@ -108,7 +108,7 @@ pub enum OperationKind {
 
 /// What follows the result of an operation.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Next {
+pub(crate) enum Next {
     /// The server sends it again.
     Repeat,
     End,
@@ -132,7 +132,7 @@ impl Request {
 }
 
 /// An operation that has been started.
-pub struct Operation {
+pub(crate) struct Operation {
     request: Request,
     /// Its session and its number, unless the router numbers it.
     ///
@@ -147,22 +147,22 @@ pub struct Operation {
 }
 
 impl Operation {
-    pub fn kind(&self) -> OperationKind {
+    pub(crate) fn kind(&self) -> OperationKind {
         self.request.kind
     }
 
     /// Returns its session and its number, if they are the hub's own.
-    pub fn own_number(&self) -> Option<OnceId> {
+    pub(crate) fn own_number(&self) -> Option<OnceId> {
         if self.request.once.is_none() { self.number } else { None }
     }
 
-    pub fn age(&self, now: Instant) -> Duration {
+    pub(crate) fn age(&self, now: Instant) -> Duration {
         now.since(self.began)
     }
 
     /// Returns whether it had no route, and was refused because the store has got groups and its
     /// database has moved.
-    pub fn needs_route(&self, result: &OperationResult, store: &Store) -> bool {
+    pub(crate) fn needs_route(&self, result: &OperationResult, store: &Store) -> bool {
         let is_refused = matches!(result, Ok(Outcome::Refused(it)) if is_unanswered(it));
         is_refused && self.number.is_some() && self.request.can_be_routed(store)
     }
@@ -174,7 +174,7 @@ impl Operation {
     }
 
     /// Returns whether a repetition may bring the answer that `result` lacks.
-    pub fn may_repeat(&self, result: &OperationResult) -> bool {
+    pub(crate) fn may_repeat(&self, result: &OperationResult) -> bool {
         // A large element goes back only when the disks have room, and it exists nowhere else.
         let has_no_limit = matches!(self.kind(), OperationKind::PutBack);
         matches!(result, Err(NoAnswer::NoMajority)) && (has_no_limit || self.repeats < MAX_REPEATS)
@@ -182,7 +182,7 @@ impl Operation {
 
     /// Returns whether it is too early for a timeout of the gateway. If the operation ends without
     /// an answer nevertheless, the leader has refused it after the gateway had sent it twice.
-    pub fn has_ended_early(&self, now: Instant) -> bool {
+    pub(crate) fn has_ended_early(&self, now: Instant) -> bool {
         now < self.began + GATEWAY_TIMEOUT
     }
 }
@@ -195,7 +195,7 @@ struct Numbering {
 }
 
 #[derive(Default)]
-pub struct Operations {
+pub(crate) struct Operations {
     new: Vec<Request>,
     /// By the session of the gateway.
     under_way: BTreeMap<usize, Operation>,
@@ -210,7 +210,7 @@ pub struct Operations {
 impl Operations {
     /// Queues an operation in a database, or with `None` for this server's own leader. With `once`,
     /// it runs under the session and the number of its client.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         kind: OperationKind,
         database: Option<u8>,
@@ -222,23 +222,23 @@ impl Operations {
     }
 
     /// Queues an operation that has surely not been done.
-    pub fn add_again(&mut self, operation: Operation) {
+    pub(crate) fn add_again(&mut self, operation: Operation) {
         self.new.push(operation.request);
     }
 
     /// Queues the answer to a visit.
-    pub fn answer(&mut self, visit: u64, answer: Option<Answer>) {
+    pub(crate) fn answer(&mut self, visit: u64, answer: Option<Answer>) {
         self.answers.push((visit, answer));
     }
 
     /// Returns how many operations of a kind are queued or under way.
-    pub fn count(&self, kind: OperationKind) -> usize {
+    pub(crate) fn count(&self, kind: OperationKind) -> usize {
         let new = self.new.iter().filter(|it| it.kind == kind).count();
         new + self.under_way.values().filter(|it| it.kind() == kind).count()
     }
 
     /// Gives the queued operations and answers to the gateway or the router.
-    pub fn start_new(
+    pub(crate) fn start_new(
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
@@ -269,7 +269,7 @@ impl Operations {
     }
 
     /// Keeps the tries of these waiters from being started.
-    pub fn withdraw_tries(
+    pub(crate) fn withdraw_tries(
         &self,
         server: &mut Server<Store>,
         router: &mut dyn Router,
@@ -283,12 +283,12 @@ impl Operations {
     }
 
     /// Removes the operation of a session of the gateway. Returns `None` for a client's session.
-    pub fn take(&mut self, gateway_session: usize) -> Option<Operation> {
+    pub(crate) fn take(&mut self, gateway_session: usize) -> Option<Operation> {
         self.under_way.remove(&gateway_session)
     }
 
     /// Sends an operation again. It still takes effect at most once.
-    pub fn repeat(
+    pub(crate) fn repeat(
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,

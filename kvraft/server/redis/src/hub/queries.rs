@@ -12,8 +12,8 @@
 mod kills;
 mod question;
 
-pub use kills::Kills;
-pub use question::{ClientAction, Question};
+pub(crate) use kills::Kills;
+pub(crate) use question::{ClientAction, Question};
 
 use super::operations::{OperationKind, Operations, call};
 use super::subscribers::Subscribers;
@@ -82,7 +82,7 @@ impl Query {
 
 /// The queries of this server's clients, and its budget for the queries of other servers.
 #[derive(Default)]
-pub struct Queries {
+pub(crate) struct Queries {
     /// The database in which questions and answers are published, if the store has groups.
     feed: Option<u8>,
     by_id: BTreeMap<Bytes, Query>,
@@ -92,16 +92,16 @@ pub struct Queries {
 }
 
 impl Queries {
-    pub fn new(feed: Option<u8>) -> Self {
+    pub(crate) fn new(feed: Option<u8>) -> Self {
         Self { feed, ..Self::default() }
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
     /// Blocks a client until its question is answered.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         client: SharedMailbox,
         id: u64,
@@ -116,7 +116,7 @@ impl Queries {
     }
 
     /// Renews the budget for answers, if its period is over.
-    pub fn on_time(&mut self, now: Instant) {
+    pub(crate) fn on_time(&mut self, now: Instant) {
         if self.period_end.is_none_or(|end| end <= now) {
             self.returned = 0;
             self.period_end = Some(now + TIMEOUT);
@@ -125,7 +125,7 @@ impl Queries {
 
     /// Takes a message if it is a question or an answer. Returns whether it has searched the
     /// clients, which can take long.
-    pub fn on_message(
+    pub(crate) fn on_message(
         &mut self,
         message: &Message,
         subscribers: &Subscribers,
@@ -151,7 +151,7 @@ impl Queries {
     }
 
     /// Asks the other servers, and answers the clients whose queries are over.
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         now: Instant,
         servers: usize,
@@ -175,13 +175,13 @@ impl Queries {
         });
     }
 
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.by_id.values().filter_map(|it| it.deadline).min()
     }
 }
 
 /// Returns whether a message orders the servers to disconnect clients.
-pub fn is_kill(message: &Message) -> bool {
+pub(crate) fn is_kill(message: &Message) -> bool {
     Question::decode(message.space, &message.payload).is_some_and(|it| it.kills())
 }
 

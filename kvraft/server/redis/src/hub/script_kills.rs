@@ -21,16 +21,16 @@ use std::sync::Arc;
 
 /// The form of `SCRIPT KILL` that isn't passed on. Only a server in a long script knows it. Any
 /// other server, of any version, answers with [`ErrorReply::WrongArity`].
-pub const KILL_HERE: [&str; 3] = ["script", "kill", "here"];
+pub(crate) const KILL_HERE: [&str; 3] = ["script", "kill", "here"];
 
 /// Asks a server in a long script for a challenge, without a login. Any other server refuses it.
-pub const ASK_CHALLENGE: [&str; 3] = ["script", "kill", "challenge"];
+pub(crate) const ASK_CHALLENGE: [&str; 3] = ["script", "kill", "challenge"];
 
 /// The answer to [`ASK_CHALLENGE`] is a status that begins with this.
-pub const CHALLENGE: &str = "challenge ";
+pub(crate) const CHALLENGE: &str = "challenge ";
 
 /// Returns what follows the user's name after [`KILL_HERE`], in place of a login.
-pub fn proof(password: &str, challenge: &str) -> [u8; 32] {
+pub(crate) fn proof(password: &str, challenge: &str) -> [u8; 32] {
     HMAC::mac(format!("SCRIPT KILL {challenge}"), password)
 }
 
@@ -98,7 +98,7 @@ fn request(words: &[&[u8]]) -> Vec<u8> {
 }
 
 #[derive(Default)]
-pub struct ScriptKills {
+pub(crate) struct ScriptKills {
     all: Vec<Kill>,
     last_id: u64,
 }
@@ -118,7 +118,7 @@ fn possible_leaders(store: &Store, cluster: ClusterView) -> Vec<String> {
 
 impl Hub {
     /// Blocks a client until another server has killed a script, or none can.
-    pub fn kill_script(&mut self, client: SharedMailbox, user: Arc<User>) {
+    pub(crate) fn kill_script(&mut self, client: SharedMailbox, user: Arc<User>) {
         self.is_used = true;
         client.borrow_mut().blocked_by = Some(Blocker::Query);
         let ScriptKills { all, last_id } = &mut self.script_kills;
@@ -132,7 +132,7 @@ impl Hub {
     }
 
     /// Asks the other servers, and answers the clients whose kills are over.
-    pub fn advance_script_kills(
+    pub(crate) fn advance_script_kills(
         &mut self,
         server: &Server<Store>,
         cx: &Cx<'_, Store>,

@@ -34,11 +34,11 @@ const MAX_UNUSED: Duration = Duration::from_secs(60);
 const MAX_QUEUES: usize = 10_000;
 
 /// The number of a database, and a key there.
-pub type Place = (u8, Bytes);
+pub(crate) type Place = (u8, Bytes);
 
 /// Elements of which each goes to one waiter.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Queue {
+pub(crate) struct Queue {
     pub place: Place,
     /// The consumer group, if the key has a stream.
     pub group: Option<Bytes>,
@@ -81,7 +81,7 @@ impl Share {
 
 /// What a server knows of the queues from which its waiters have won elements.
 #[derive(Default)]
-pub struct Shares {
+pub(crate) struct Shares {
     queues: BTreeMap<Queue, Share>,
     /// When the holds end.
     holds: BTreeSet<(Instant, Queue)>,
@@ -90,20 +90,20 @@ pub struct Shares {
 }
 
 impl Shares {
-    pub fn has_holds(&self) -> bool {
+    pub(crate) fn has_holds(&self) -> bool {
         !self.holds.is_empty()
     }
 
-    pub fn is_held(&self, queue: &Queue) -> bool {
+    pub(crate) fn is_held(&self, queue: &Queue) -> bool {
         self.queues.get(queue).is_some_and(|it| matches!(it.hold, Hold::Until(_)))
     }
 
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.holds.first().map(|(until, _)| *until)
     }
 
     /// Returns whether to leave an element to the rivals. Begins a hold if it is their turn.
-    pub fn leaves_element(&mut self, queue: &Queue, now: Instant) -> bool {
+    pub(crate) fn leaves_element(&mut self, queue: &Queue, now: Instant) -> bool {
         let Some(share) = self.queues.get_mut(queue) else { return false };
         if share.hold == Hold::None && share.left_to_rivals < share.rivals {
             let until = now + share.hold_time;
@@ -114,7 +114,7 @@ impl Shares {
     }
 
     /// Notes that a queue has no element. Returns whether that ends a hold.
-    pub fn on_empty(&mut self, queue: Queue) -> bool {
+    pub(crate) fn on_empty(&mut self, queue: Queue) -> bool {
         let Some(share) = self.queues.get_mut(&queue) else { return false };
         let Hold::Until(until) = share.hold else { return false };
         share.hold = Hold::None;
@@ -123,7 +123,7 @@ impl Shares {
     }
 
     /// Ends a hold whose time is over, and returns its queue.
-    pub fn pop_expired(&mut self, now: Instant) -> Option<Queue> {
+    pub(crate) fn pop_expired(&mut self, now: Instant) -> Option<Queue> {
         if self.next_deadline()? > now {
             return None;
         }
@@ -139,7 +139,7 @@ impl Shares {
     /// 1. Two of three servers have waiters. Each gets an element, and both leave the third one.
     /// 2. The leader takes it in the end, and counts one rival.
     /// 3. The follower still waits for a second rival, so the leader takes the next element too.
-    pub fn on_lost(&mut self, queue: &Queue, now: Instant) {
+    pub(crate) fn on_lost(&mut self, queue: &Queue, now: Instant) {
         if let Some(share) = self.queues.get_mut(queue)
             && share.hold == Hold::Expired
         {
@@ -149,7 +149,7 @@ impl Shares {
     }
 
     /// Notes that the try of a woken waiter has got an element, and how long it has taken.
-    pub fn on_won(&mut self, queue: Queue, try_time: Duration, now: Instant) {
+    pub(crate) fn on_won(&mut self, queue: Queue, try_time: Duration, now: Instant) {
         let is_full = self.queues.len() >= MAX_QUEUES && !self.queues.contains_key(&queue);
         if self.other_servers == 0 || is_full {
             return;
@@ -183,7 +183,7 @@ impl Shares {
     }
 
     /// Forgets the queues that have had no waiters for long.
-    pub fn forget_unused(&mut self, now: Instant, has_waiters: impl Fn(&Place) -> bool) {
+    pub(crate) fn forget_unused(&mut self, now: Instant, has_waiters: impl Fn(&Place) -> bool) {
         self.queues.retain(|queue, share| {
             if has_waiters(&queue.place) || matches!(share.hold, Hold::Until(_)) {
                 share.last_use = now;

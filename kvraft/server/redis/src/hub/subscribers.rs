@@ -15,13 +15,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 
 /// The largest length of the name of a channel, in bytes.
-pub const MAX_CHANNEL: usize = 1 << 10;
+pub(crate) const MAX_CHANNEL: usize = 1 << 10;
 
 /// The [space](Message::space) of the channels of `PUBLISH`.
-pub const CHANNELS: u8 = 0;
+pub(crate) const CHANNELS: u8 = 0;
 
 /// The [space](Message::space) of the channels of `SPUBLISH`.
-pub const SHARD_CHANNELS: u8 = 1;
+pub(crate) const SHARD_CHANNELS: u8 = 1;
 
 const MAX_SUBSCRIPTIONS: usize = 1_000_000;
 
@@ -38,7 +38,7 @@ const NO_NOTIFICATIONS: &str =
     "ERR this store sends no keyspace notifications: read the keys from time to time instead";
 
 /// A client that gets a message.
-pub struct Receiver {
+pub(crate) struct Receiver {
     pub client: SharedMailbox,
     /// The pattern that matches the channel. `None` if the client has subscribed to the channel.
     pub pattern: Option<Bytes>,
@@ -48,7 +48,7 @@ pub struct Receiver {
 type Clients = BTreeMap<usize, SharedMailbox>;
 
 #[derive(Default)]
-pub struct Subscribers {
+pub(crate) struct Subscribers {
     /// The clients of each name. No name is without clients.
     topics: ByKind<BTreeMap<Bytes, Clients>>,
     subscriptions: usize,
@@ -56,17 +56,22 @@ pub struct Subscribers {
 }
 
 impl Subscribers {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.subscriptions == 0
     }
 
     /// Returns the names of a kind that have subscribers.
-    pub fn topics(&self, kind: TopicKind) -> impl ExactSizeIterator<Item = &Bytes> {
+    pub(crate) fn topics(&self, kind: TopicKind) -> impl ExactSizeIterator<Item = &Bytes> {
         self.topics[kind].keys()
     }
 
     /// Returns how many clients of these databases have subscribed to exactly this name.
-    pub fn count_subscribers(&self, kind: TopicKind, name: &[u8], among: DatabaseSet) -> usize {
+    pub(crate) fn count_subscribers(
+        &self,
+        kind: TopicKind,
+        name: &[u8],
+        among: DatabaseSet,
+    ) -> usize {
         let Some(clients) = self.topics[kind].get(name) else { return 0 };
         if among == DatabaseSet::ALL {
             return clients.len();
@@ -75,7 +80,7 @@ impl Subscribers {
     }
 
     /// Returns how many subscriptions were made in a database, other than those to a Sentinel.
-    pub fn count_in(&self, database: u8) -> usize {
+    pub(crate) fn count_in(&self, database: u8) -> usize {
         let topics = TopicKind::ALL.iter().flat_map(|kind| &self.topics[*kind]);
         let clients = topics.flat_map(|(_, clients)| clients.values()).map(|it| it.borrow());
         let is_of_sentinel = |it: &Mailbox| {
@@ -86,7 +91,7 @@ impl Subscribers {
     }
 
     /// Returns how often a message that is published in a database would be delivered.
-    pub fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize {
+    pub(crate) fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize {
         let mut count = 0;
         self.for_each_match(space, channel, |clients, _| {
             count += clients.values().filter(|it| it.borrow().databases.contains(database)).count();
@@ -96,7 +101,7 @@ impl Subscribers {
 
     /// Appends a receiver for each subscription that matches a message, if its user may read the
     /// database in which the message was published.
-    pub fn append_receivers(
+    pub(crate) fn append_receivers(
         &self,
         message: &Message,
         database: u8,
@@ -118,7 +123,7 @@ impl Subscribers {
     }
 
     /// Delivers a message of this server at once, to users of all databases.
-    pub fn announce(&self, message: &Message, notifier: &mut Notifier) {
+    pub(crate) fn announce(&self, message: &Message, notifier: &mut Notifier) {
         self.for_each_match(message.space, &message.channel, |clients, pattern| {
             for client in clients.values() {
                 notifier.send(client, |it| write_message(&mut it.writer, message, pattern));
@@ -127,7 +132,7 @@ impl Subscribers {
     }
 
     /// Returns about how many bytes it compares to match a channel with all patterns.
-    pub fn matching_cost(&self, channel: &[u8]) -> usize {
+    pub(crate) fn matching_cost(&self, channel: &[u8]) -> usize {
         self.pattern_weight * (1 + channel.len() / AFTER_STAR)
     }
 
@@ -158,7 +163,7 @@ impl Subscribers {
     }
 
     /// Does a command that subscribes or unsubscribes, and confirms each of its names.
-    pub fn change(
+    pub(crate) fn change(
         &mut self,
         client: &SharedMailbox,
         arguments: Arguments<'_>,
@@ -268,7 +273,7 @@ impl Subscribers {
     }
 
     /// Ends all subscriptions of a client, without confirmations.
-    pub fn leave(&mut self, mailbox: &mut Mailbox) {
+    pub(crate) fn leave(&mut self, mailbox: &mut Mailbox) {
         for kind in TopicKind::ALL {
             for name in mem::take(&mut mailbox.subscriptions[kind]) {
                 self.remove(kind, &name, mailbox.number);
@@ -277,7 +282,7 @@ impl Subscribers {
     }
 
     /// Disconnects all subscribers, because they may miss a message.
-    pub fn disconnect(&mut self, notifier: &mut Notifier) {
+    pub(crate) fn disconnect(&mut self, notifier: &mut Notifier) {
         let topics = mem::take(self).topics;
         for kind in TopicKind::ALL {
             for client in topics[kind].values().flat_map(Clients::values) {
@@ -289,7 +294,7 @@ impl Subscribers {
 }
 
 /// Returns how many bytes follow the first star.
-pub fn after_star(pattern: &[u8]) -> usize {
+pub(crate) fn after_star(pattern: &[u8]) -> usize {
     match pattern.iter().position(|byte| *byte == b'*') {
         Some(star) => pattern.len() - star - 1,
         None => 0,
@@ -327,7 +332,7 @@ fn confirm(mailbox: &mut Mailbox, command: SubscriptionCommand, name: Option<&By
 }
 
 /// Writes a message for a subscriber of its channel, or of `pattern`.
-pub fn write_message(writer: &mut Writer, message: &Message, pattern: Option<&Bytes>) {
+pub(crate) fn write_message(writer: &mut Writer, message: &Message, pattern: Option<&Bytes>) {
     if let Some(pattern) = pattern {
         begin_push(writer, 4, "pmessage");
         writer.bulk(pattern);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 #[derive(Serialize, Deserialize)]
-pub enum Question {
+pub(crate) enum Question {
     /// When is a blocking command worth a try? It becomes a waiter at that server, a *guest*.
     Wait { call: Call, timeout: Duration, has_tried: bool, once: Option<OnceId> },
     /// Which messages follow the one with this number?
@@ -25,7 +25,7 @@ pub enum Question {
 }
 
 #[derive(Serialize, Deserialize)]
-pub enum Answer {
+pub(crate) enum Answer {
     /// The command is worth a try now. These are its words, with a fixed start in place of `$`.
     Try(Vec<Bytes>),
     /// The command has had no reply during its time, although the replica had caught up.
@@ -39,14 +39,14 @@ pub enum Answer {
 }
 
 impl Question {
-    pub fn into_command(self) -> Command {
+    pub(crate) fn into_command(self) -> Command {
         Command::from(Envelope::new(Envelope::VISIT, &self))
     }
 }
 
 impl Answer {
     /// Returns the answer in the result of a visit, if it has one.
-    pub fn of(result: &OperationResult) -> Option<Self> {
+    pub(crate) fn of(result: &OperationResult) -> Option<Self> {
         let Ok(Outcome::Done(response)) = result else { return None };
         let envelope = Envelope::try_from(response).ok()?;
         // A message can be longer than other decoding allows.

@@ -44,7 +44,7 @@ use std::mem;
 use waiter::{Race, State, Timers, Waiter};
 
 /// A blocking command of a client.
-pub struct Blocking {
+pub(crate) struct Blocking {
     pub database: u8,
     /// What each try sends to the leader.
     pub call: Call,
@@ -56,7 +56,7 @@ pub struct Blocking {
 
 /// The waiters of a server. The lists of ids may still name waiters that have left.
 #[derive(Default)]
-pub struct Waiters {
+pub(crate) struct Waiters {
     all: BTreeMap<WaiterId, Waiter>,
     /// Those whose clients have just left during a try.
     pub to_withdraw: BTreeSet<WaiterId>,
@@ -83,25 +83,25 @@ pub struct Waiters {
 
 impl Waiters {
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
     /// Returns how many clients have found nothing, and wait.
-    pub fn blocked(&self) -> usize {
+    pub(crate) fn blocked(&self) -> usize {
         let with_client = self.all.values().filter(|it| it.client.is_some());
         with_client.filter(|it| it.has_slept || it.state == State::Visiting).count()
     }
 
-    pub fn count_in(&self, database: u8) -> usize {
+    pub(crate) fn count_in(&self, database: u8) -> usize {
         self.all.values().filter(|it| it.database == database && it.client.is_some()).count()
     }
 
-    pub fn is_trying(&self) -> bool {
+    pub(crate) fn is_trying(&self) -> bool {
         self.all.values().any(|it| it.state == State::Trying)
     }
 
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let recheck = self.rechecks.front().map(|(at, _)| *at);
         [self.timers.next_deadline(), self.shares.next_deadline(), recheck]
             .into_iter()
@@ -110,11 +110,11 @@ impl Waiters {
     }
 
     /// Sets how many servers the cluster has.
-    pub fn set_servers(&mut self, servers: usize) {
+    pub(crate) fn set_servers(&mut self, servers: usize) {
         self.shares.other_servers = servers.saturating_sub(1);
     }
 
-    pub fn add(&mut self, client: SharedMailbox, command: Blocking) {
+    pub(crate) fn add(&mut self, client: SharedMailbox, command: Blocking) {
         let waiter = self.insert(command);
         client.borrow_mut().blocked_by = Some(Blocker::Waiter(waiter.id));
         waiter.client = Some(client);
@@ -148,7 +148,7 @@ impl Waiters {
 
     /// Notes that a client has left. A try under way is withdrawn. It may have started already, so
     /// its waiter stays, to put back what the try gets.
-    pub fn leave(&mut self, id: WaiterId) {
+    pub(crate) fn leave(&mut self, id: WaiterId) {
         let Some(waiter) = self.all.get_mut(&id) else { return };
         if waiter.state == State::Trying {
             waiter.client = None;
@@ -159,7 +159,7 @@ impl Waiters {
     }
 
     /// Disconnects all waiters but those with a try under way.
-    pub fn disconnect(&mut self, operations: &mut Operations, notifier: &mut Notifier) {
+    pub(crate) fn disconnect(&mut self, operations: &mut Operations, notifier: &mut Notifier) {
         let idle = self.all.values().filter(|it| it.state != State::Trying);
         let idle: Vec<WaiterId> = idle.map(|it| it.id).collect();
         for id in idle {
@@ -178,25 +178,25 @@ impl Waiters {
     }
 
     /// Lets the waiters of these keys look at the replica again.
-    pub fn on_changed(&mut self, mut keys: BTreeSet<Place>) {
+    pub(crate) fn on_changed(&mut self, mut keys: BTreeSet<Place>) {
         self.changed.append(&mut keys);
     }
 
     /// Lets all waiters look at the replica again, because it isn't known which keys have changed.
-    pub fn check_all(&mut self) {
+    pub(crate) fn check_all(&mut self) {
         self.must_check_all = true;
     }
 
-    pub fn needs_catch_up(&self) -> bool {
+    pub(crate) fn needs_catch_up(&self) -> bool {
         !self.behind.is_empty()
     }
 
     /// Returns the waiters for a catch-up that begins now.
-    pub fn take_behind(&mut self) -> Vec<WaiterId> {
+    pub(crate) fn take_behind(&mut self) -> Vec<WaiterId> {
         mem::take(&mut self.behind)
     }
 
-    pub fn on_caught_up(&mut self, waiters: Vec<WaiterId>) {
+    pub(crate) fn on_caught_up(&mut self, waiters: Vec<WaiterId>) {
         self.caught_up.extend(waiters);
     }
 
@@ -207,7 +207,7 @@ impl Waiters {
     /// 3. This replica shows an empty list. The client sleeps, although its command has a result.
     ///
     /// It looks at every waiter, so it does nothing unless [all are checked](Self::check_all).
-    pub fn wake_finished_copies(
+    pub(crate) fn wake_finished_copies(
         &mut self,
         store: &kvraft_engine::Once<Store>,
         operations: &mut Operations,
@@ -227,7 +227,7 @@ impl Waiters {
 
     /// Serves the waiters that have a changed key, have caught up, are new, or have timed out. In
     /// this order, those that have waited longer get the elements first.
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         now: Instant,
         store: &Store,

@@ -106,7 +106,7 @@ pub(super) struct CommandBuffers {
 
 impl CommandBuffers {
     /// Runs the command in `words`, and replaces `reply`. Returns false if the script must end.
-    pub fn run(&mut self, commands: &mut dyn Commands) -> bool {
+    pub(crate) fn run(&mut self, commands: &mut dyn Commands) -> bool {
         self.reply.clear();
         let may_continue = commands.call(&self.words, self.is_resp3, &mut self.reply);
         self.words.clear();
@@ -147,12 +147,12 @@ type Body<R> = Box<dyn Fn(&NativeCall) -> NativeResult<R>>;
 
 impl<'a> NativeCall<'a> {
     /// Returns a call without arguments, for Rust code that no script has called.
-    pub fn new(lua: &'a Lua, state: &'a Rc<State>) -> Self {
+    pub(crate) fn new(lua: &'a Lua, state: &'a Rc<State>) -> Self {
         Self { lua, state, arguments: &[] }
     }
 
     /// Adds a Rust function to a library.
-    pub fn define<R: IntoLuaMulti + 'static>(
+    pub(crate) fn define<R: IntoLuaMulti + 'static>(
         &self,
         library: &Table,
         name: &str,
@@ -170,36 +170,36 @@ impl<'a> NativeCall<'a> {
         })
     }
 
-    pub fn helpers(&self) -> &Helpers {
+    pub(crate) fn helpers(&self) -> &Helpers {
         self.state.helpers.get().expect("the prelude runs before any script")
     }
 
     /// Returns an argument, or nil if it is missing.
-    pub fn value(&self, number: usize) -> &Value {
+    pub(crate) fn value(&self, number: usize) -> &Value {
         self.arguments.get(number - 1).unwrap_or(&Value::Nil)
     }
 
     /// Fails because an argument isn't of this type.
-    pub fn expected<T>(&self, number: usize, kind: &str) -> NativeResult<T> {
+    pub(crate) fn expected<T>(&self, number: usize, kind: &str) -> NativeResult<T> {
         let found = self.arguments.get(number - 1).map_or("no value", type_name);
         bad_argument(number, format!("{kind} expected, got {found}"))
     }
 
-    pub fn table(&self, number: usize) -> NativeResult<&Table> {
+    pub(crate) fn table(&self, number: usize) -> NativeResult<&Table> {
         match self.value(number) {
             Value::Table(table) => Ok(table),
             _ => self.expected(number, "table"),
         }
     }
 
-    pub fn bytes(&self, number: usize) -> NativeResult<BorrowedBytes> {
+    pub(crate) fn bytes(&self, number: usize) -> NativeResult<BorrowedBytes> {
         match self.to_bytes(self.value(number))? {
             Some(bytes) => Ok(bytes),
             None => self.expected(number, "string"),
         }
     }
 
-    pub fn number(&self, number: usize) -> NativeResult<f64> {
+    pub(crate) fn number(&self, number: usize) -> NativeResult<f64> {
         match self.to_number(self.value(number))? {
             Some(value) => Ok(value),
             None => self.expected(number, "number"),
@@ -207,16 +207,16 @@ impl<'a> NativeCall<'a> {
     }
 
     /// Returns an argument as C's `int`, which keeps the low 32 bits.
-    pub fn int(&self, number: usize) -> NativeResult<i64> {
+    pub(crate) fn int(&self, number: usize) -> NativeResult<i64> {
         Ok((numbers::truncate(self.number(number)?) as i32).into())
     }
 
-    pub fn int_or(&self, number: usize, default: i64) -> NativeResult<i64> {
+    pub(crate) fn int_or(&self, number: usize, default: i64) -> NativeResult<i64> {
         if self.value(number).is_nil() { Ok(default) } else { self.int(number) }
     }
 
     /// Returns the text of a string or a number.
-    pub fn to_bytes(&self, value: &Value) -> NativeResult<Option<BorrowedBytes>> {
+    pub(crate) fn to_bytes(&self, value: &Value) -> NativeResult<Option<BorrowedBytes>> {
         Ok(match value {
             Value::String(text) => Some(text.as_bytes()),
             other => self.lua.coerce_string(other.clone())?.as_ref().map(LuaString::as_bytes),
@@ -224,20 +224,24 @@ impl<'a> NativeCall<'a> {
     }
 
     /// Returns the value of a number or a numeric string.
-    pub fn to_number(&self, value: &Value) -> NativeResult<Option<f64>> {
+    pub(crate) fn to_number(&self, value: &Value) -> NativeResult<Option<f64>> {
         let Value::String(text) = value else { return Ok(numbers::of(value)) };
         self.spend(text.as_bytes().len())?;
         Ok(self.lua.coerce_number(value.clone())?)
     }
 
     /// Creates a string in Lua, and counts the work.
-    pub fn string(&self, bytes: &[u8]) -> NativeResult<Value> {
+    pub(crate) fn string(&self, bytes: &[u8]) -> NativeResult<Value> {
         self.spend(VALUE + bytes.len())?;
         Ok(Value::String(self.lua.create_string(bytes)?))
     }
 
     /// Calls a function, and passes its error on unchanged. Returns its first result.
-    pub fn invoke(&self, function: &Function, arguments: &[Value]) -> NativeResult<Option<Value>> {
+    pub(crate) fn invoke(
+        &self,
+        function: &Function,
+        arguments: &[Value],
+    ) -> NativeResult<Option<Value>> {
         self.step()?;
         let arguments: mlua::Variadic<_> = arguments.iter().collect();
         let (is_ok, mut results): (bool, MultiValue) =
@@ -247,7 +251,11 @@ impl<'a> NativeCall<'a> {
     }
 
     /// Calls a function of Lua's own library, and words its errors as if the script had called it.
-    pub fn forward(&self, original: &Function, arguments: &[Value]) -> NativeResult<MultiValue> {
+    pub(crate) fn forward(
+        &self,
+        original: &Function,
+        arguments: &[Value],
+    ) -> NativeResult<MultiValue> {
         let fault = match self.invoke(original, arguments) {
             Ok(result) => return Ok(result.into_iter().collect()),
             Err(fault) => fault,
@@ -267,7 +275,7 @@ impl<'a> NativeCall<'a> {
     }
 
     /// Returns the value that a script should see for an error. Fails if the script must end.
-    pub fn caught(&self, error: Value) -> NativeResult<Value> {
+    pub(crate) fn caught(&self, error: Value) -> NativeResult<Value> {
         let limits = &self.state.limits;
         if let Some(stop) = limits.stop.get() {
             return Err(stop.into());
@@ -290,7 +298,7 @@ impl<'a> NativeCall<'a> {
     }
 
     /// Keeps a fault for [`Self::caught`], and returns an error that stands for it.
-    pub fn raise(&self, fault: Fault) -> Error {
+    pub(crate) fn raise(&self, fault: Fault) -> Error {
         match self.error_value(fault) {
             Ok(value) => self.state.thrown.set(Some(value)),
             Err(stop) => self.state.limits.stop.set(Some(stop)),
@@ -330,7 +338,7 @@ impl<'a> NativeCall<'a> {
     }
 
     /// Returns the current line of the function at a level of the stack, if it is from `source`.
-    pub fn line_in(&self, source: &str, level: usize) -> Option<usize> {
+    pub(crate) fn line_in(&self, source: &str, level: usize) -> Option<usize> {
         self.lua.inspect_stack(level, |frame| {
             let line = frame.current_line()?;
             if frame.source().source.as_deref() == Some(source) { Some(line) } else { None }

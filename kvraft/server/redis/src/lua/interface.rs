@@ -3,7 +3,7 @@
 use labgob::Bytes;
 
 /// What a script needs from the store.
-pub trait Commands {
+pub(crate) trait Commands {
     /// Does a command and appends its RESP reply, which may be an error. Returns false if a limit
     /// is exceeded: the script must end, and no `pcall` can catch that.
     fn call(&mut self, words: &[Bytes], is_resp3: bool, reply: &mut Vec<u8>) -> bool;

@@ -63,7 +63,7 @@ pub(super) struct Limits {
 
 impl Limits {
     /// Begins a run. The `heap` bytes that are in use already don't count.
-    pub fn begin(&self, store: Function, heap: usize, max_memory: usize) {
+    pub(crate) fn begin(&self, store: Function, heap: usize, max_memory: usize) {
         self.max_memory.set(max_memory);
         self.store.replace(Some(store));
         self.logged.set(0);
@@ -80,7 +80,7 @@ fn stack_address() -> usize {
 
 impl NativeCall<'_> {
     /// Runs `work` unless the script must end. Keeps a panic for later, so that Lua can't catch it.
-    pub fn guard<T>(&self, work: impl FnOnce() -> NativeResult<T>) -> NativeResult<T> {
+    pub(crate) fn guard<T>(&self, work: impl FnOnce() -> NativeResult<T>) -> NativeResult<T> {
         let limits = &self.state.limits;
         if let Some(stop) = limits.stop.get() {
             return Err(stop.into());
@@ -93,14 +93,14 @@ impl NativeCall<'_> {
 
     /// Counts work, and fails if the script must end. Every loop and recursion must call this.
     #[inline]
-    pub fn spend(&self, work: usize) -> NativeResult {
+    pub(crate) fn spend(&self, work: usize) -> NativeResult {
         let total = self.state.limits.work.get() + work;
         self.state.limits.work.set(total);
         if total < SLICE { Ok(()) } else { self.check() }
     }
 
     /// Counts work of unknown size, which only the size of the heap bounds.
-    pub fn step(&self) -> NativeResult {
+    pub(crate) fn step(&self) -> NativeResult {
         self.spend(SLICE / 6 + self.lua.used_memory() / 2048)
     }
 
@@ -125,7 +125,7 @@ impl NativeCall<'_> {
     /// Runs `build` without the allocator's limit, under which `mlua` makes a protected call for
     /// each value. `build` must run no Lua code, and must [count](Self::spend) its work, because
     /// that checks the heap.
-    pub fn in_bulk<T>(&self, build: impl FnOnce() -> NativeResult<T>) -> NativeResult<T> {
+    pub(crate) fn in_bulk<T>(&self, build: impl FnOnce() -> NativeResult<T>) -> NativeResult<T> {
         // On a full stack, the collector's call of a finalizer raises an error, so the calls must
         // be protected.
         if self.lua.inspect_stack(SHALLOW, |_| ()).is_some() {
@@ -138,7 +138,7 @@ impl NativeCall<'_> {
     }
 
     /// Fails if the store says that the script must end.
-    pub fn ask_store(&self, request: StoreRequest) -> NativeResult {
+    pub(crate) fn ask_store(&self, request: StoreRequest) -> NativeResult {
         let is_command = request == StoreRequest::RunCommand;
         match &*self.state.limits.store.borrow() {
             Some(store) if store.call(is_command)? => Ok(()),
@@ -147,7 +147,7 @@ impl NativeCall<'_> {
     }
 
     /// Fails unless a buffer may have this many bytes.
-    pub fn allow(&self, bytes: usize) -> NativeResult {
+    pub(crate) fn allow(&self, bytes: usize) -> NativeResult {
         if bytes.saturating_add(self.state.limits.held.get())
             > self.state.limits.max_memory.get() / 2
         {
@@ -157,7 +157,7 @@ impl NativeCall<'_> {
     }
 
     /// Extends a buffer within the limits.
-    pub fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> NativeResult {
+    pub(crate) fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> NativeResult {
         self.allow(buffer.len() + bytes.len())?;
         buffer.extend_from_slice(bytes);
         self.spend(bytes.len() + 4)

@@ -54,7 +54,7 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    pub fn new() -> mlua::Result<Self> {
+    pub(crate) fn new() -> mlua::Result<Self> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         let lender = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
         let state: Rc<State> = Rc::default();
@@ -86,7 +86,7 @@ impl Machine {
         Ok(Self { lua, lender, state, json, globals, environment, input_names, xpcall, note_line })
     }
 
-    pub fn compile(&self, text: &[u8]) -> Result<RegistryKey, String> {
+    pub(crate) fn compile(&self, text: &[u8]) -> Result<RegistryKey, String> {
         let (_, code) = source::split(text);
         let chunk = self.lua.load(code).set_name("@user_script");
         // Lua 5.1 doesn't verify bytecode, so crafted bytecode could read and write any memory
@@ -106,7 +106,7 @@ impl Machine {
     }
 
     /// Collects garbage if the heap is large. Returns false if that doesn't free enough.
-    pub fn make_room(&self) -> bool {
+    pub(crate) fn make_room(&self) -> bool {
         if self.lua.used_memory() <= MAX_IDLE_HEAP {
             return true;
         }
@@ -114,7 +114,7 @@ impl Machine {
         self.lua.gc_collect().is_ok() && self.lua.used_memory() <= MAX_IDLE_HEAP / 2
     }
 
-    pub fn run(
+    pub(crate) fn run(
         &self,
         request: &Request,
         commands: &mut dyn Commands,

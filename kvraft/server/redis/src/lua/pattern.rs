@@ -58,7 +58,12 @@ pub(super) struct Matcher<'a> {
 }
 
 impl<'a> Matcher<'a> {
-    pub fn new(call: &'a NativeCall, text: &'a [u8], pattern: &'a [u8], caret: Caret) -> Self {
+    pub(crate) fn new(
+        call: &'a NativeCall,
+        text: &'a [u8],
+        pattern: &'a [u8],
+        caret: Caret,
+    ) -> Self {
         let is_anchored = caret == Caret::Anchors && pattern.starts_with(b"^");
         let pattern = until_nul(if is_anchored { &pattern[1..] } else { pattern });
         Self {
@@ -74,7 +79,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns the first match that begins at `from` or later.
-    pub fn find(&mut self, from: usize) -> NativeResult<Option<Range<usize>>> {
+    pub(crate) fn find(&mut self, from: usize) -> NativeResult<Option<Range<usize>>> {
         let last_start = if self.is_anchored { from } else { self.text.len() };
         for start in from..=last_start {
             self.start = start;
@@ -94,7 +99,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns a capture of the last match. Without captures, the whole match counts as the first.
-    pub fn capture(&self, index: usize) -> NativeResult<Value> {
+    pub(crate) fn capture(&self, index: usize) -> NativeResult<Value> {
         match self.captures[..self.at.captures].get(index) {
             None if index == 0 => self.call.string(&self.text[self.start..self.at.text]),
             None => fail("invalid capture index"),
@@ -104,7 +109,7 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    pub fn captures(&self, at_least: usize) -> NativeResult<Vec<Value>> {
+    pub(crate) fn captures(&self, at_least: usize) -> NativeResult<Vec<Value>> {
         (0..self.at.captures.max(at_least)).map(|index| self.capture(index)).collect()
     }
 

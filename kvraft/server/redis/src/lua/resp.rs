@@ -107,7 +107,7 @@ pub(super) struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(call: &'a NativeCall, is_resp3: bool, out: &'a mut Vec<u8>) -> Self {
+    pub(crate) fn new(call: &'a NativeCall, is_resp3: bool, out: &'a mut Vec<u8>) -> Self {
         Self { call, is_resp3, max_length: out.len() + call.state.limits.max_reply.get(), out }
     }
 
@@ -120,7 +120,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes a line. Line breaks in the text become spaces.
-    pub fn line(&mut self, kind: u8, text: &[u8]) -> NativeResult {
+    pub(crate) fn line(&mut self, kind: u8, text: &[u8]) -> NativeResult {
         self.put(&[kind])?;
         self.end_line(text)
     }
@@ -149,7 +149,7 @@ impl<'a> Writer<'a> {
         self.end_line(text)
     }
 
-    pub fn value(&mut self, value: &Value, depth: usize) -> NativeResult {
+    pub(crate) fn value(&mut self, value: &Value, depth: usize) -> NativeResult {
         if depth > MAX_DEPTH {
             return Err(Stop::Fixed("has a reply with more than 250 levels").into());
         }

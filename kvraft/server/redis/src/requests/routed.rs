@@ -19,7 +19,7 @@ use std::fmt::Write;
 
 /// A valid command of a client, with its entry and its path.
 #[derive(Clone, Copy)]
-pub struct Routed<'a> {
+pub(crate) struct Routed<'a> {
     pub arguments: Arguments<'a>,
     pub entry: &'static Entry,
     pub choice: Choice,
@@ -84,12 +84,12 @@ impl Connection {
 
 impl Routed<'_> {
     /// Returns what to run, on the local path.
-    pub fn local(&self) -> Local {
+    pub(crate) fn local(&self) -> Local {
         let local = self.subcommand.and_then(|it| it.local).or(self.entry.local);
         local.expect("the command has a local form")
     }
 
-    pub fn in_multi(&self) -> InMulti {
+    pub(crate) fn in_multi(&self) -> InMulti {
         let lacks_form = self.choice.path == Path::Store && !self.entry.plain_form().works_in_multi;
         if lacks_form || self.subcommand.is_some_and(|it| !it.works_in_multi) {
             InMulti::Aborts
@@ -101,7 +101,7 @@ impl Routed<'_> {
     /// Returns what a batch must know of the command.
     #[expect(clippy::inline_always, reason = "each command passes here, and calls cost a GET 2 %")]
     #[inline(always)]
-    pub fn requirements(&self) -> Requirements {
+    pub(crate) fn requirements(&self) -> Requirements {
         let is_write = self.entry.is_write();
         match (self.choice.path, &self.entry.plain) {
             (Path::Store, Some(plain)) => Requirements {
@@ -128,7 +128,12 @@ impl Routed<'_> {
     /// Appends what the command asks the store, and returns how to make its answer.
     #[expect(clippy::inline_always, reason = "each command passes here, and calls cost a GET 2 %")]
     #[inline(always)]
-    pub fn build(&self, shared: &Shared, engine: Option<&Engine>, to: &mut Vec<Command>) -> Built {
+    pub(crate) fn build(
+        &self,
+        shared: &Shared,
+        engine: Option<&Engine>,
+        to: &mut Vec<Command>,
+    ) -> Built {
         match self.choice.path {
             Path::Local => unreachable!("a local command asks the store nothing"),
             Path::Store => (self.entry.plain_form().build)(self.arguments, shared, to),
@@ -156,7 +161,7 @@ impl Routed<'_> {
     }
 
     /// Returns the command as the client has sent it, for the leader.
-    pub fn call(&self) -> Call {
+    pub(crate) fn call(&self) -> Call {
         let mut words: Vec<Bytes> = self.arguments.from(0).map(Bytes::from).collect();
         // The script of a user who may only read has got the entry that forbids writes.
         if !words[0].eq_ignore_ascii_case(self.entry.name.as_bytes()) {

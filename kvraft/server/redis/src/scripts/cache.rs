@@ -14,35 +14,35 @@ use std::collections::BTreeMap;
 
 /// How many bytes and scripts the cache keeps of each [`Origin`].
 const MAX_BYTES: usize = 32 << 20;
-pub const MAX_SCRIPTS: usize = 10_000;
+pub(crate) const MAX_SCRIPTS: usize = 10_000;
 
 /// The longest text that can be a lock script. Those of libraries are much shorter.
-pub const MAX_LOCK_SCRIPT: usize = 4 << 10;
+pub(crate) const MAX_LOCK_SCRIPT: usize = 4 << 10;
 
 /// The SHA-1 hash of a text, in lower-case hex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Name([u8; 40]);
+pub(crate) struct Name([u8; 40]);
 
 impl Name {
-    pub fn of(text: &[u8]) -> Self {
+    pub(crate) fn of(text: &[u8]) -> Self {
         Self::parse(Sha1::from(text).digest().to_string().as_bytes()).expect("it has 40 digits")
     }
 
     /// Reads a client's word, in any letter case. Returns `None` if its length is wrong.
-    pub fn parse(word: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(word: &[u8]) -> Option<Self> {
         let mut name = Self(word.try_into().ok()?);
         name.0.make_ascii_lowercase();
         Some(name)
     }
 
-    pub fn as_bytes(&self) -> &[u8] {
+    pub(crate) fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 }
 
 /// The command with which a script has come.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
+pub(crate) enum Origin {
     Eval,
     Load,
 }
@@ -74,7 +74,7 @@ struct Script {
 
 /// The most recently used scripts.
 #[derive(Default)]
-pub struct ScriptCache {
+pub(crate) struct ScriptCache {
     by_name: BTreeMap<Name, Script>,
     /// Indexed by [`Origin`].
     spaces: [Space; 2],
@@ -82,13 +82,13 @@ pub struct ScriptCache {
 }
 
 impl ScriptCache {
-    pub fn text(&self, name: Name) -> Option<&Bytes> {
+    pub(crate) fn text(&self, name: Name) -> Option<&Bytes> {
         Some(&self.by_name.get(&name)?.text)
     }
 
     /// Returns the name of a script. An `EVAL` needs it several times, so a script that was just
     /// used isn't hashed again.
-    pub fn name_of(&self, text: &[u8]) -> Name {
+    pub(crate) fn name_of(&self, text: &[u8]) -> Name {
         for space in &self.spaces {
             if let Some((_, latest)) = space.by_last_use.last_key_value()
                 && *self.by_name[latest].text == *text
@@ -100,7 +100,7 @@ impl ScriptCache {
     }
 
     /// Returns the lock script with this name. Every server knows the usual names from its start.
-    pub fn lock_named(&self, name: Name) -> Option<&'static LockScript> {
+    pub(crate) fn lock_named(&self, name: Name) -> Option<&'static LockScript> {
         match self.by_name.get(&name) {
             Some(script) => script.lock,
             None => LockScript::find(name.as_bytes()),
@@ -108,7 +108,7 @@ impl ScriptCache {
     }
 
     /// Returns the lock script with this text, whose name is `name`.
-    pub fn recognise(&self, name: Name, text: &[u8]) -> Option<&'static LockScript> {
+    pub(crate) fn recognise(&self, name: Name, text: &[u8]) -> Option<&'static LockScript> {
         if let Some(script) = self.by_name.get(&name) {
             return script.lock;
         }
@@ -120,12 +120,12 @@ impl ScriptCache {
     }
 
     /// Returns whether any of the scripts needs Lua.
-    pub fn has_lua(&self) -> bool {
+    pub(crate) fn has_lua(&self) -> bool {
         self.by_name.values().any(|script| script.lock.is_none())
     }
 
     /// Keeps a script, and drops the least recently used ones of its origin if there are too many.
-    pub fn insert(&mut self, name: Name, text: &[u8], origin: Origin) {
+    pub(crate) fn insert(&mut self, name: Name, text: &[u8], origin: Origin) {
         let known = self.by_name.get(&name).map(|script| script.origin);
         if known == Some(Origin::Load) || known == Some(origin) {
             self.touch(name);
@@ -149,7 +149,7 @@ impl ScriptCache {
     }
 
     /// Notes that a script is used. Returns whether the cache has it.
-    pub fn touch(&mut self, name: Name) -> bool {
+    pub(crate) fn touch(&mut self, name: Name) -> bool {
         let Some(script) = self.by_name.get_mut(&name) else { return false };
         self.uses += 1;
         let space = &mut self.spaces[script.origin as usize];
@@ -169,7 +169,7 @@ impl ScriptCache {
 /// 3. It runs `EVALSHA` and finds the script, where Redis replies `NOSCRIPT`.
 ///
 /// Likewise, `SCRIPT FLUSH` would drop a lock script that the client has loaded after it.
-pub fn must_precede_later_scripts(call: &Call) -> bool {
+pub(crate) fn must_precede_later_scripts(call: &Call) -> bool {
     let has_word = |at: usize, word: &[u8]| call.words[at].eq_ignore_ascii_case(word);
     if has_word(0, b"evalsha") || has_word(0, b"evalsha_ro") {
         return !call.has_script;
@@ -178,7 +178,7 @@ pub fn must_precede_later_scripts(call: &Call) -> bool {
 }
 
 /// Returns a name that all versions of a script share which differ only in comments and spacing.
-pub fn name_of_words(script: &[u8]) -> Name {
+pub(crate) fn name_of_words(script: &[u8]) -> Name {
     Name::of(&words(script))
 }
 

@@ -8,7 +8,7 @@ use Returns::{Done, Nil, Number, Shortest, Sum};
 
 /// Which keys a script looks at.
 #[derive(Clone, Copy)]
-pub enum Keys {
+pub(crate) enum Keys {
     First,
     /// All keys together: a case applies if they are all in the same state.
     All,
@@ -20,7 +20,7 @@ pub enum Keys {
 
 /// The state of a lock.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Lock {
+pub(crate) enum Lock {
     /// The keys have the client's token.
     Held,
     /// The first key has the client's token, and a deadline.
@@ -31,7 +31,7 @@ pub enum Lock {
 
 /// What happens to each key.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Does {
+pub(crate) enum Does {
     Nothing,
     Delete,
     /// Sets the token and the time, as `SET` with `PX` does. The time must be positive.
@@ -55,7 +55,7 @@ pub enum Does {
 
 /// What a script returns.
 #[derive(Clone, Copy)]
-pub enum Returns {
+pub(crate) enum Returns {
     Nil,
     /// `OK`.
     Done,
@@ -67,7 +67,7 @@ pub enum Returns {
 }
 
 /// What a script does. It does the first case that applies. If none does, it returns `otherwise`.
-pub struct LockScript {
+pub(crate) struct LockScript {
     pub keys: Keys,
     pub cases: &'static [(Lock, Does, Returns)],
     pub otherwise: Returns,
@@ -96,7 +96,7 @@ impl LockScript {
     }
 
     /// Returns the script with this hash.
-    pub fn find(hash: &[u8]) -> Option<&'static Self> {
+    pub(crate) fn find(hash: &[u8]) -> Option<&'static Self> {
         SCRIPTS.iter().find(|script| script.hashes.iter().any(|it| it.as_bytes() == hash))
     }
 }

@@ -14,7 +14,7 @@ const MAX_AGE: Duration = Duration::from_secs(2);
 
 /// What a server says of itself. Servers send this to each other, without the names of the fields.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct Report {
+pub(crate) struct Report {
     /// Its number, from 1.
     pub server: usize,
     pub takes_clients: bool,
@@ -23,7 +23,7 @@ pub struct Report {
 
 /// The reply to a [`Report`], in the same encoding.
 #[derive(Serialize, Deserialize)]
-pub struct Choice {
+pub(crate) struct Choice {
     pub master: usize,
     /// The latest reports of all servers.
     pub reports: Vec<Report>,
@@ -31,19 +31,19 @@ pub struct Choice {
 
 /// The reports that a leader has got lately.
 #[derive(Default)]
-pub struct Reports {
+pub(crate) struct Reports {
     by_server: BTreeMap<usize, (Instant, Report)>,
     chosen: usize,
 }
 
 impl Reports {
-    pub fn add(&mut self, report: Report, now: Instant) {
+    pub(crate) fn add(&mut self, report: Report, now: Instant) {
         self.by_server.insert(report.server, (now, report));
     }
 
     /// Chooses a server that takes clients: the leader, else the previous choice, else any. If
     /// there is none, chooses the leader.
-    pub fn choose(&mut self, leader: Report, now: Instant) -> Choice {
+    pub(crate) fn choose(&mut self, leader: Report, now: Instant) -> Choice {
         self.add(leader, now);
         self.by_server.retain(|_, (at, _)| now < *at + MAX_AGE);
         let reports: Vec<Report> = self.by_server.values().map(|(_, report)| *report).collect();

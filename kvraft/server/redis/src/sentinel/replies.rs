@@ -7,7 +7,7 @@ use labgob::Bytes;
 use std::fmt::Write;
 
 /// A subcommand that asks for the master.
-pub enum Question {
+pub(crate) enum Question {
     Address,
     Master(Bytes),
     Masters,
@@ -23,7 +23,7 @@ impl Sentinel {
     }
 
     /// Names the master.
-    pub fn answer(&self, question: &Question, cluster: &ClusterView, writer: &mut Writer) {
+    pub(crate) fn answer(&self, question: &Question, cluster: &ClusterView, writer: &mut Writer) {
         match (question, self.master_in(cluster)) {
             (Question::Address, Some(master)) => writer.bulks(&ip_and_port(&master.address)),
             (Question::Master(name), Some(master)) => write_master(name, master, cluster, writer),
@@ -39,7 +39,7 @@ impl Sentinel {
     }
 
     /// Returns the section of `INFO` that lists the masters.
-    pub fn info(&self, cluster: &ClusterView) -> String {
+    pub(crate) fn info(&self, cluster: &ClusterView) -> String {
         let mut text = format!("# Sentinel\r\nsentinel_masters:{}\r\n", self.names.len());
         let Some(master) = self.master_in(cluster) else { return text };
         let address = ip_and_port(&master.address).join(":");
@@ -56,7 +56,7 @@ impl Sentinel {
     }
 
     /// Says whether a majority is up. A leader shows that, even if not all servers report to it.
-    pub fn check_quorum(&self, cluster: &ClusterView, writer: &mut Writer) {
+    pub(crate) fn check_quorum(&self, cluster: &ClusterView, writer: &mut Writer) {
         if cluster.leader.is_none() {
             return writer.error("NOQUORUM this server hears no leader: see 'kvraft status'");
         }
@@ -67,7 +67,7 @@ impl Sentinel {
     }
 
     /// Returns the id under which the other servers [list](Self::list_others) this one.
-    pub fn own_id(&self, is_at_port: bool, cluster: &ClusterView) -> String {
+    pub(crate) fn own_id(&self, is_at_port: bool, cluster: &ClusterView) -> String {
         let me = cluster.members.iter().find(|it| it.id == cluster.me);
         let address = me.map_or("", |it| &it.address);
         match (address.rsplit_once(':'), self.own_port) {
@@ -77,7 +77,7 @@ impl Sentinel {
     }
 
     /// Lists the other voters, with the kind of port at which the client has asked.
-    pub fn list_others(&self, is_at_port: bool, cluster: &ClusterView, writer: &mut Writer) {
+    pub(crate) fn list_others(&self, is_at_port: bool, cluster: &ClusterView, writer: &mut Writer) {
         let mut addresses = Vec::new();
         for Member { id, address, .. } in other_voters(cluster) {
             if !is_at_port {
@@ -95,7 +95,7 @@ impl Sentinel {
     }
 }
 
-pub fn other_voters(cluster: &ClusterView) -> impl Iterator<Item = &Member> {
+pub(crate) fn other_voters(cluster: &ClusterView) -> impl Iterator<Item = &Member> {
     cluster.members.iter().filter(|it| it.is_voter && it.id != cluster.me)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A backup names no store, and to measure its databases would need as much memory as a server.
 
-use crate::client::{Info, keys_by_database, members, part};
+use crate::cli::client::{Info, keys_by_database, members, part};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -12,16 +12,16 @@ use std::path::Path;
 const NAME: &str = ".kvraft-backups.json";
 
 /// The unit of the size of the whole file.
-pub const FILE_BYTES: &str = "bytes";
+pub(crate) const FILE_BYTES: &str = "bytes";
 
 /// The entries by the names of their files, without the extensions.
-pub type Catalog = BTreeMap<String, Entry>;
+pub(crate) type Catalog = BTreeMap<String, Entry>;
 
 /// Sizes by their units, such as "keys in database 1".
-pub type Sizes = BTreeMap<String, u64>;
+pub(crate) type Sizes = BTreeMap<String, u64>;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// The ids of the store and of its clusters. At least one outlasts each change of the groups.
     pub ids: BTreeSet<String>,
     pub sizes: Sizes,
@@ -31,7 +31,7 @@ pub struct Entry {
 
 impl Entry {
     /// Takes the state of one server of each group.
-    pub fn of(groups: &[Info]) -> Self {
+    pub(crate) fn of(groups: &[Info]) -> Self {
         let mut entry = Self::default();
         for info in groups {
             entry.ids.extend(info.get("store_id").cloned());
@@ -49,14 +49,14 @@ impl Entry {
     }
 
     /// Returns the number of keys in all databases.
-    pub fn keys(&self) -> u64 {
+    pub(crate) fn keys(&self) -> u64 {
         let counts = self.sizes.iter().filter(|(unit, _)| unit.starts_with("keys"));
         counts.fold(0, |sum, (_, keys)| sum.saturating_add(*keys))
     }
 }
 
 /// Returns `None` if the directory has no catalog yet.
-pub fn read(folder: &Path) -> Result<Option<Catalog>, String> {
+pub(crate) fn read(folder: &Path) -> Result<Option<Catalog>, String> {
     let file = folder.join(NAME);
     match fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
         Ok(catalog) => Ok(Some(catalog)),
@@ -69,7 +69,7 @@ pub fn read(folder: &Path) -> Result<Option<Catalog>, String> {
     }
 }
 
-pub fn write(folder: &Path, catalog: &Catalog) -> Result<(), String> {
+pub(crate) fn write(folder: &Path, catalog: &Catalog) -> Result<(), String> {
     let path = folder.join(NAME);
     let unfinished = path.with_extension("new");
     let replace = || -> io::Result<()> {

@@ -1,11 +1,11 @@
 //! Copies the snapshot of a server into a backup, and begins again if that server fails.
 
-use crate::admin::retry;
-use crate::advice;
-use crate::client::{Client, Failure, Info, has_groups, number};
+use crate::BackupWriter;
+use crate::cli::admin::retry;
+use crate::cli::advice;
+use crate::cli::client::{Client, Failure, Info, has_groups, number};
 use kvraft_engine::OfflineState;
 use kvraft_host::operator::client::ClientError;
-use kvraft_server::BackupWriter;
 use kvraft_store::Store;
 use kvraft_store::internal::large;
 use runtime::internal::began_after_0_4;
@@ -14,14 +14,14 @@ use std::io::{self, BufWriter, Seek, SeekFrom};
 use std::time::Duration;
 
 /// Why an attempt has ended.
-pub enum Stop {
+pub(crate) enum Stop {
     /// Another attempt may succeed, later or at another server.
     Wait(String),
     Fail(String),
 }
 
 impl Stop {
-    pub fn at(mut self, server: &str) -> Self {
+    pub(crate) fn at(mut self, server: &str) -> Self {
         let (Self::Wait(why) | Self::Fail(why)) = &mut self;
         *why = format!("{server}: {why}");
         self
@@ -44,7 +44,7 @@ impl From<ClientError> for Stop {
 }
 
 /// Repeats an attempt to append to a file, without what earlier attempts have written.
-pub fn repeat<T>(
+pub(crate) fn repeat<T>(
     file: &mut File,
     timeout: Duration,
     mut attempt: impl FnMut(&mut File) -> Result<T, Stop>,
@@ -69,7 +69,7 @@ pub fn repeat<T>(
 }
 
 /// Appends the saved state to a file. Returns false if the server no longer has all parts.
-pub fn write(file: &mut File, client: &mut Client, info: &Info) -> Result<bool, Stop> {
+pub(crate) fn write(file: &mut File, client: &mut Client, info: &Info) -> Result<bool, Stop> {
     let field =
         |key| number(info, key).ok_or_else(|| io::Error::other(format!("no {key} in INFO")));
     let mut file = BackupWriter::new(BufWriter::new(file), field("snapshot_index")?)?;

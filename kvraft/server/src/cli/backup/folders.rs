@@ -1,12 +1,12 @@
 //! `kvraft backup --folder` saves a store from the data directories of its stopped servers.
 
 use super::slots::{self, Settlement};
+use crate::GroupsWriter;
 use kvraft_engine::OfflineState;
 use kvraft_host::operator::{
     BackupError, BackupReport, LatestDataDir, OnLoss, check_losses, empty_report,
     is_data_directory, report_cluster, report_unused, save_alone,
 };
-use kvraft_server::GroupsWriter;
 use kvraft_store::Store;
 use kvraft_store::group::Membership;
 use kvraft_store::internal::large;
@@ -24,7 +24,7 @@ struct Group<'a> {
 }
 
 /// Writes the backup.
-pub fn save(
+pub(crate) fn save(
     file: &mut File,
     named: &[PathBuf],
     on_loss: OnLoss,

@@ -1,8 +1,8 @@
 //! A directory with the latest backups of a store, whose names tell their times.
 
 use super::catalog::{self, Catalog, Entry, FILE_BYTES, Sizes};
-use crate::client::Info;
-use crate::output::{print_line, warn};
+use crate::cli::client::Info;
+use crate::cli::output::{print_line, warn};
 use kvraft_host::operator::backup::finished_name;
 use runtime::internal::FolderLock;
 use std::fs;
@@ -16,7 +16,7 @@ const PATTERN: &str = "kvraft-00000000T000000Z.backup";
 /// The extension of a backup that is kept beyond the count.
 const SPARED: &str = "before-shrink.backup";
 
-pub struct Series {
+pub(crate) struct Series {
     folder: PathBuf,
     keep: usize,
     /// The file for the new backup.
@@ -27,7 +27,7 @@ pub struct Series {
 impl Series {
     /// Creates the directory, and deletes what interrupted backups have left there. That could
     /// fill the disk, so that no further backup succeeds.
-    pub fn open(folder: &Path, keep: usize) -> Result<Self, String> {
+    pub(crate) fn open(folder: &Path, keep: usize) -> Result<Self, String> {
         runtime::create_folder(folder)
             .map_err(|error| format!("can't make the directory {}: {error}", folder.display()))?;
         let lock = FolderLock::try_new(folder)
@@ -46,7 +46,7 @@ impl Series {
 
     /// Warns, and returns true, if the new backup may be of the wrong cluster, or of one that has
     /// lost its disks: it is the first of its store, and the one before has over twice the keys.
-    pub fn warn_if_emptied(&self, groups: &[Info]) -> bool {
+    pub(crate) fn warn_if_emptied(&self, groups: &[Info]) -> bool {
         // `delete_old` reports a catalog that can't be read.
         let catalog = catalog::read(&self.folder).ok().flatten().unwrap_or_default();
         let new = Entry::of(groups);
@@ -66,7 +66,7 @@ impl Series {
 
     /// Deletes the oldest backups of a store, once the new one is written. `groups` describe the
     /// store, and `previous` is the time of its last backup before this one.
-    pub fn delete_old(
+    pub(crate) fn delete_old(
         self,
         groups: &[Info],
         previous: Option<OffsetDateTime>,
@@ -210,7 +210,7 @@ fn now() -> OffsetDateTime {
     OffsetDateTime::UNIX_EPOCH + since_1970
 }
 
-pub fn seconds_ago(seconds: u64) -> Option<OffsetDateTime> {
+pub(crate) fn seconds_ago(seconds: u64) -> Option<OffsetDateTime> {
     now().checked_sub(time::Duration::seconds(seconds.try_into().ok()?))
 }
 

@@ -5,13 +5,13 @@
 //! group whose complete copy has the highest number gets the slot. A move that isn't finished is
 //! undone, and the restored store repeats it, because the plan still wants it.
 
-use crate::admin::show_slots;
+use crate::cli::admin::show_slots;
 use kvraft_engine::slots::{BySlot, SLOTS, Slot};
 use kvraft_store::group::{GroupId, Membership, Plan, Standing};
 use kvraft_store::handover::Phase;
 
 /// What all groups of the backup agree on.
-pub struct Settlement {
+pub(crate) struct Settlement {
     /// The latest plan, with only the groups of the backup.
     pub plan: Plan,
     /// The number and the owner of each slot.
@@ -31,7 +31,7 @@ enum Loss {
 }
 
 /// Settles the slots of some groups of one store.
-pub fn settle(groups: &[&Membership]) -> Result<Settlement, String> {
+pub(crate) fn settle(groups: &[&Membership]) -> Result<Settlement, String> {
     let plans = groups.iter().map(|it| it.plan());
     let latest = plans.max_by_key(|it| it.version).expect("there is a group");
     let groups: Vec<_> =

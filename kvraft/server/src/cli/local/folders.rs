@@ -1,7 +1,7 @@
 //! The numbered folders in which the cluster on this machine keeps its servers.
 
 use super::Local;
-use crate::output::warn;
+use crate::cli::output::warn;
 use kvraft_host::operator::{MembershipClient, check_ignored};
 use kvraft_host::{client_name, host_and_port, server_name};
 use runtime::internal::Identity;
@@ -9,11 +9,11 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
-pub const DEFAULT_DATA: &str = "kvraft-data";
-pub const DEFAULT_PORT: u16 = 7001;
+pub(crate) const DEFAULT_DATA: &str = "kvraft-data";
+pub(crate) const DEFAULT_PORT: u16 = 7001;
 
 /// Returns the folders of servers, in the order of their numbers.
-pub fn numbered(data: &Path) -> Vec<(usize, Identity)> {
+pub(crate) fn numbered(data: &Path) -> Vec<(usize, Identity)> {
     let read = |it: fs::DirEntry| {
         Some((it.file_name().to_str()?.parse().ok()?, Identity::read(&it.path())?))
     };
@@ -25,7 +25,10 @@ pub fn numbered(data: &Path) -> Vec<(usize, Identity)> {
 
 /// Returns the numbers of the folders whose servers aren't removed, with their addresses, if the
 /// cluster's list has changed.
-pub fn changed_list(all: &[(usize, Identity)], cluster: u64) -> Option<Vec<(usize, String)>> {
+pub(crate) fn changed_list(
+    all: &[(usize, Identity)],
+    cluster: u64,
+) -> Option<Vec<(usize, String)>> {
     let all = || all.iter().filter(|it| it.1.cluster() == cluster && !it.1.standing.is_removed);
     let is_replaced =
         |old: &Identity| all().any(|it| it.1.address() == old.address() && it.1.me > old.me);
@@ -36,7 +39,7 @@ pub fn changed_list(all: &[(usize, Identity)], cluster: u64) -> Option<Vec<(usiz
 
 /// Returns the [changed list](changed_list) if that decides which servers start. Fails if the
 /// options or other folders contradict it.
-pub fn list_to_start(arguments: &Local) -> Result<Option<Vec<(usize, String)>>, String> {
+pub(crate) fn list_to_start(arguments: &Local) -> Result<Option<Vec<(usize, String)>>, String> {
     let Local { data, groups, servers, port, .. } = arguments;
     let all = numbered(data);
     let Some((_, first)) = all.first() else { return Ok(None) };
@@ -66,7 +69,7 @@ pub fn list_to_start(arguments: &Local) -> Result<Option<Vec<(usize, String)>>, 
 }
 
 /// Fails if the servers in `places` would ignore or split up the data of a cluster.
-pub fn check_data(arguments: &Local, places: &[(usize, String)]) -> Result<(), String> {
+pub(crate) fn check_data(arguments: &Local, places: &[(usize, String)]) -> Result<(), String> {
     let (data, servers) = (&arguments.data, usize::from(arguments.servers));
     let (all, folder) = (numbered(data), |number: usize| data.join(number.to_string()));
     // The directories of removed servers stay.
@@ -104,20 +107,20 @@ pub fn check_data(arguments: &Local, places: &[(usize, String)]) -> Result<(), S
 }
 
 /// Returns whether a server could listen at an address, for clients and for other servers.
-pub fn is_free(address: &str) -> bool {
+pub(crate) fn is_free(address: &str) -> bool {
     TcpListener::bind(address).is_ok()
         && server_name(address).is_ok_and(|it| TcpListener::bind(it).is_ok())
 }
 
 /// A cluster, and the place of a server that is to be added.
-pub struct NewServer {
+pub(crate) struct NewServer {
     pub cluster: MembershipClient,
     pub address: String,
     pub folder: PathBuf,
 }
 
 /// Returns the cluster in a folder, and an address and a folder for one more server.
-pub fn next_place(data: &Path) -> Result<NewServer, String> {
+pub(crate) fn next_place(data: &Path) -> Result<NewServer, String> {
     let all = numbered(data);
     let servers: Vec<_> = all.iter().map(|it| client_name(it.1.address())).collect();
     let ports = servers.iter().filter_map(|it| Some(host_and_port(it).ok()?.1));
@@ -139,7 +142,7 @@ pub fn next_place(data: &Path) -> Result<NewServer, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvraft_server::serve::Record;
+    use crate::serve::Record;
 
     #[test]
     fn a_changed_cluster_refuses_what_contradicts_it() {
@@ -152,7 +155,7 @@ mod tests {
             let (data, record) = (data.path().into(), Record { record: None });
             list_to_start(&Local {
                 groups,
-                databases: crate::groups::Databases::default(),
+                databases: crate::cli::groups::Databases::default(),
                 servers: 3,
                 port,
                 data,

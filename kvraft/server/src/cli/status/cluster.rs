@@ -2,19 +2,19 @@
 
 use super::roster::{Member, Roster, find_leader, infos, obstacles, show};
 use super::{is_outdated, names, scripts};
-use crate::client::{Failure, Info, Servers, State, has_groups, is_cut_off, number, role};
+use crate::cli::client::{Failure, Info, Servers, State, has_groups, is_cut_off, number, role};
 use std::collections::BTreeSet;
 
 const OUTDATED: &str = "it gets no new data until its program is updated";
 
-pub const TAKEN_FOR_GROUP: &str =
+pub(crate) const TAKEN_FOR_GROUP: &str =
     "it knows no groups, but the servers of a store take it for one of theirs: see its log";
 
 /// A server that isn't up, and the reason.
-pub type Missing = (String, String);
+pub(crate) type Missing = (String, String);
 
 /// The servers of one cluster, and those of them that aren't up.
-pub struct Cluster {
+pub(crate) struct Cluster {
     /// Its number, if the store has groups.
     pub group: Option<u32>,
     /// The servers that were asked, except those in `removed`.
@@ -34,7 +34,7 @@ pub struct Cluster {
 
 /// What `--wait` has seen of a cluster so far.
 #[derive(Default)]
-pub struct Earlier {
+pub(crate) struct Earlier {
     /// The last entry that the leader had.
     last_index: Option<u64>,
     /// The addresses of the learners.
@@ -43,7 +43,11 @@ pub struct Earlier {
 
 impl Cluster {
     /// Asks some servers, and the other members if the answer needs them.
-    pub fn ask(servers: &Servers, group: Option<u32>, is_check: bool) -> Result<Self, String> {
+    pub(crate) fn ask(
+        servers: &Servers,
+        group: Option<u32>,
+        is_check: bool,
+    ) -> Result<Self, String> {
         let mut states = scripts::states(servers)?;
         // Each group is a cluster, and has a check of its own for strangers.
         let main = names::main_cluster(&states);
@@ -119,7 +123,7 @@ impl Cluster {
     // ---- checks ------------------------------------------------------------------------------
 
     /// Finds the servers that aren't up.
-    pub fn check(&mut self) {
+    pub(crate) fn check(&mut self) {
         self.missing = find_missing(&self.states, self.leader.as_ref(), None);
         self.check_repeated();
     }
@@ -138,7 +142,7 @@ impl Cluster {
 
     /// Finds the servers that aren't up, lack data, or haven't taken their places. New servers
     /// count also if the user hasn't named them.
-    pub fn check_settled(&mut self, earlier: &mut Earlier) {
+    pub(crate) fn check_settled(&mut self, earlier: &mut Earlier) {
         // While clients write, no server has all entries at any moment. So each must have those
         // that the leader had when the servers were asked before. Its commit index isn't enough:
         // after an election, it is too low.
@@ -168,7 +172,7 @@ impl Cluster {
     }
 
     /// Counts the servers as missing that don't belong to the group with this number.
-    pub fn check_group(&mut self, group: u32) {
+    pub(crate) fn check_group(&mut self, group: u32) {
         if self.states.is_empty() {
             self.missing.push((format!("group {group}"), "it has to join again".into()));
         }
@@ -188,20 +192,20 @@ impl Cluster {
         self.missing.iter().all(|it| it.0 != server)
     }
 
-    pub fn up(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn up(&self) -> impl Iterator<Item = &String> {
         self.states.iter().map(|it| &it.0).filter(|it| self.is_up(it))
     }
 
-    pub fn has_changed(&self) -> bool {
+    pub(crate) fn has_changed(&self) -> bool {
         self.roster.as_ref().is_some_and(|it| it.has_changed)
     }
 
     /// Returns how many different servers were asked.
-    pub fn checked_count(&self) -> usize {
+    pub(crate) fn checked_count(&self) -> usize {
         self.states.len() - names::repeated(&self.states).len()
     }
 
-    pub fn voter_count(&self) -> usize {
+    pub(crate) fn voter_count(&self) -> usize {
         match &self.roster {
             Some(roster) => roster.voters().count(),
             None => infos(&self.states).find_map(|it| number(it, "servers")).unwrap_or(0) as usize,
@@ -210,7 +214,7 @@ impl Cluster {
 
     /// Returns whether a majority of the voters has passed the checks. For the voters that weren't
     /// asked, the leader's word counts.
-    pub fn has_majority(&self) -> bool {
+    pub(crate) fn has_majority(&self) -> bool {
         if self.leader.is_none() {
             return self.waits_for_script();
         }
@@ -236,7 +240,7 @@ impl Cluster {
     }
 
     /// Returns whether any server leads or hears a leader. A leader steps down without a majority.
-    pub fn serves(&self) -> bool {
+    pub(crate) fn serves(&self) -> bool {
         let has_leader = |info: &Info| number(info, "leader_id") > Some(0) && !is_cut_off(info);
         self.leader.iter().chain(infos(&self.states)).any(has_leader) || self.waits_for_script()
     }
@@ -244,7 +248,7 @@ impl Cluster {
     // ---- words -------------------------------------------------------------------------------
 
     /// Returns what the table doesn't show: the progress of catch-ups, and the membership.
-    pub fn notes(&self) -> Vec<String> {
+    pub(crate) fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for (server, info) in &self.states {
             notes.extend(info.as_ref().ok().and_then(|info| describe_catch_up(server, info)));
@@ -272,7 +276,7 @@ impl Cluster {
     }
 
     /// Returns what missing voters mean for clients, and the next step.
-    pub fn advice(&self) -> Option<String> {
+    pub(crate) fn advice(&self) -> Option<String> {
         if self.leader.is_none() && self.waits_for_script() {
             return Some(scripts::ADVICE.into());
         }
@@ -393,7 +397,7 @@ mod tests {
     /// Returns a cluster of which only the leader was asked. `fields` are added to its `INFO`.
     fn led_with(fields: &str) -> Cluster {
         let text = format!("server_id:1\nleader_id:1\nlearner:0\n{fields}");
-        let leader = crate::client::parse_info(text.as_bytes());
+        let leader = crate::cli::client::parse_info(text.as_bytes());
         Cluster {
             group: None,
             states: vec![("a:1".into(), Ok(leader.clone()))],

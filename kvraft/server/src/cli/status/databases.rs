@@ -2,16 +2,16 @@
 
 use super::cluster::Cluster;
 use super::roster::infos;
-use crate::admin::planned_group;
-use crate::client::{Info, keys_by_database, number, part, role};
-use crate::output::print_line;
+use crate::cli::admin::planned_group;
+use crate::cli::client::{Info, keys_by_database, number, part, role};
+use crate::cli::output::print_line;
 use kvraft_store::group::{Layout, Plan};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
 /// A database, or one group's share of a split one.
 #[derive(Serialize)]
-pub struct Database {
+pub(crate) struct Database {
     number: u32,
     keys: u64,
     keys_with_ttl: u64,
@@ -70,7 +70,7 @@ fn warning(servers: &[&Info], database: u32, plan: Option<&Plan>) -> Option<Stri
 
 /// Returns the databases with keys, as the server of each cluster that has applied the most shows
 /// them.
-pub fn of(clusters: &[Cluster], plan: Option<&Plan>) -> Vec<Database> {
+pub(crate) fn of(clusters: &[Cluster], plan: Option<&Plan>) -> Vec<Database> {
     let mut databases = Vec::new();
     let servers: Vec<_> = clusters.iter().flat_map(|it| infos(&it.states)).collect();
     for Cluster { group, states, .. } in clusters {
@@ -107,7 +107,7 @@ pub fn of(clusters: &[Cluster], plan: Option<&Plan>) -> Vec<Database> {
     if is_whole || databases.iter().any(is_notable) { databases } else { Vec::new() }
 }
 
-pub fn print(databases: &[Database]) -> Result<(), String> {
+pub(crate) fn print(databases: &[Database]) -> Result<(), String> {
     let Some(first) = databases.first() else { return Ok(()) };
     let group = if first.group.is_some() { "  group" } else { "" };
     let width = databases.iter().map(|it| it.place().len()).fold(group.len(), usize::max);

@@ -1,9 +1,9 @@
 //! What `kvraft status` shows of the groups of a store.
 
-use crate::admin::{
+use crate::cli::admin::{
     self, Admin, bytes_to_move, misplaced, planned_group, show_slots, target_slots,
 };
-use crate::output::print_line;
+use crate::cli::output::print_line;
 use kvraft_store::DATABASES;
 use kvraft_store::group::{Group, Layout, Standing};
 use kvraft_store::handover::Phase;
@@ -16,7 +16,7 @@ const SAMPLE: Duration = Duration::from_secs(1);
 
 /// The groups of a store, and its moves.
 #[derive(Serialize)]
-pub struct Groups {
+pub(crate) struct Groups {
     #[serde(rename = "groups")]
     rows: Vec<Row>,
     /// `whole` or `split`.
@@ -56,7 +56,7 @@ struct Moves {
 
 impl Groups {
     /// Describes a store. `servers` are those of any group. Takes a second if slots move.
-    pub fn new(
+    pub(crate) fn new(
         admin: &mut Admin,
         servers: &[String],
         mut overview: Overview,
@@ -95,7 +95,7 @@ impl Groups {
         })
     }
 
-    pub fn print(&self) -> Result<(), String> {
+    pub(crate) fn print(&self) -> Result<(), String> {
         print_line!("group         keys       data  slots")?;
         for row in &self.rows {
             let standing = if row.standing == "stays" {

@@ -2,12 +2,12 @@
 
 use super::cluster::Cluster;
 use super::roster::infos;
-use crate::client::{Info, number, part, role};
-use crate::output::warn;
+use crate::cli::client::{Info, number, part, role};
+use crate::cli::output::warn;
 use kvraft_store::DATABASES;
 
 /// Warns of limits that are reached or near. Returns whether one makes a cluster refuse writes.
-pub fn warn_of_limits(clusters: &[Cluster]) -> bool {
+pub(crate) fn warn_of_limits(clusters: &[Cluster]) -> bool {
     let mut is_any_full = false;
     for cluster in clusters {
         let mut servers: Vec<_> = infos(&cluster.states).collect();

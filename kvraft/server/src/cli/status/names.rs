@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, Missing};
 use super::roster::{Roster, infos};
-use crate::client::{Failure, Info, State, has_groups, number};
+use crate::cli::client::{Failure, Info, State, has_groups, number};
 use runtime::Lookup;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,11 +11,11 @@ use std::time::Duration;
 
 const LOOKUP_LIMIT: Duration = Duration::from_secs(1);
 
-pub const STRANGER: &str = "it belongs to another cluster";
+pub(crate) const STRANGER: &str = "it belongs to another cluster";
 
 /// Returns the id of the cluster that has most of the addresses, or else that of the first server.
 /// Version 0.4.0 shows no id.
-pub fn main_cluster(states: &[State]) -> Option<u64> {
+pub(crate) fn main_cluster(states: &[State]) -> Option<u64> {
     let addresses_of = |cluster: u64| {
         let own = || infos(states).filter(|it| number(it, "cluster_id") == Some(cluster));
         let answering = own().map(|it| number(it, "server_id")).collect::<BTreeSet<_>>().len();
@@ -29,7 +29,7 @@ pub fn main_cluster(states: &[State]) -> Option<u64> {
 }
 
 /// Replaces the answers of other clusters with an error. Returns whether there were any.
-pub fn reject_strangers(states: &mut [State], cluster: Option<u64>) -> bool {
+pub(crate) fn reject_strangers(states: &mut [State], cluster: Option<u64>) -> bool {
     let Some(cluster) = cluster else { return false };
     let mut has_strangers = false;
     for (_, answer) in states {
@@ -43,7 +43,7 @@ pub fn reject_strangers(states: &mut [State], cluster: Option<u64>) -> bool {
 }
 
 /// Returns the named servers that know no groups, and belong to none of these.
-pub fn strangers_to_groups(named: &[State], groups: &[Cluster]) -> Vec<Missing> {
+pub(crate) fn strangers_to_groups(named: &[State], groups: &[Cluster]) -> Vec<Missing> {
     let members = groups.iter().flat_map(|it| infos(&it.states));
     let ids: BTreeSet<_> = members.map(|it| number(it, "cluster_id")).collect();
     let is_stranger = |info: &Info| !has_groups(info) && !ids.contains(&number(info, "cluster_id"));
@@ -52,7 +52,7 @@ pub fn strangers_to_groups(named: &[State], groups: &[Cluster]) -> Vec<Missing> 
 }
 
 /// Returns the addresses that answer with the same server number as an earlier address.
-pub fn repeated(states: &[State]) -> Vec<&String> {
+pub(crate) fn repeated(states: &[State]) -> Vec<&String> {
     let (mut seen, mut repeated) = (BTreeSet::new(), Vec::new());
     for (server, answer) in states {
         let id = answer.as_ref().ok().and_then(|it| number(it, "server_id"));
@@ -64,7 +64,7 @@ pub fn repeated(states: &[State]) -> Vec<&String> {
 }
 
 /// Gives a silent member its own address, if another name would make it look removed.
-pub fn resolve_aliases(states: &mut [State], roster: &Roster) {
+pub(crate) fn resolve_aliases(states: &mut [State], roster: &Roster) {
     for at in 0..states.len() {
         if !matches!(states[at].1, Err(Failure::Silence(_))) || !roster.has_removed(&states[at]) {
             continue;

@@ -1,11 +1,11 @@
 //! The membership of a cluster, as its servers show it in `INFO`.
 
-use crate::client::{Failure, Info, Servers, State, number, role};
+use crate::cli::client::{Failure, Info, Servers, State, number, role};
 use kvraft_engine::is_same_address;
 use std::fmt;
 
 /// The members of a cluster, as one server knows them.
-pub struct Roster {
+pub(crate) struct Roster {
     pub members: Vec<Member>,
     /// Whether a server was ever added or removed.
     pub has_changed: bool,
@@ -13,7 +13,7 @@ pub struct Roster {
     is_of_leader: bool,
 }
 
-pub struct Member {
+pub(crate) struct Member {
     pub id: u64,
     pub address: String,
     pub is_voter: bool,
@@ -23,13 +23,13 @@ pub struct Member {
 
 impl Member {
     /// Returns the answer of this member, and the address at which it was asked.
-    pub fn answer<'a>(&self, states: &'a [State]) -> Option<(&'a String, &'a Info)> {
+    pub(crate) fn answer<'a>(&self, states: &'a [State]) -> Option<(&'a String, &'a Info)> {
         let mut answers = states.iter().filter_map(|it| Some((&it.0, it.1.as_ref().ok()?)));
         answers.find(|(_, info)| number(info, "server_id") == Some(self.id))
     }
 
     /// Returns the result of asking this member or its address, if either was asked.
-    pub fn state<'a>(&self, states: &'a [State]) -> Option<&'a State> {
+    pub(crate) fn state<'a>(&self, states: &'a [State]) -> Option<&'a State> {
         let address = self.answer(states).map_or(&self.address, |it| it.0);
         states.iter().find(|it| is_same_address(&it.0, address))
     }
@@ -44,12 +44,12 @@ impl fmt::Display for Member {
 
 impl Roster {
     /// Asks the leader of some servers.
-    pub fn of_leader(servers: &Servers) -> Option<Self> {
+    pub(crate) fn of_leader(servers: &Servers) -> Option<Self> {
         Self::parse(&find_leader(servers, &servers.states().ok()?)?)
     }
 
     /// Returns the roster of the leader, or else that of the server with the most entries.
-    pub fn latest(leader: Option<&Info>, states: &[State]) -> Option<Self> {
+    pub(crate) fn latest(leader: Option<&Info>, states: &[State]) -> Option<Self> {
         if let Some(roster) = leader.and_then(Self::parse) {
             return Some(roster);
         }
@@ -58,7 +58,7 @@ impl Roster {
     }
 
     /// Returns `None` if the server lists no members. Version 0.4.0 does so only after a change.
-    pub fn parse(info: &Info) -> Option<Self> {
+    pub(crate) fn parse(info: &Info) -> Option<Self> {
         let mut members = Vec::new();
         for member in items(info, "members", ',') {
             let (id, address) = member.split_once('=')?;
@@ -75,16 +75,16 @@ impl Roster {
         (!members.is_empty()).then_some(Self { members, has_changed, is_of_leader })
     }
 
-    pub fn voters(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|it| it.is_voter)
     }
 
-    pub fn has_address(&self, address: &str) -> bool {
+    pub(crate) fn has_address(&self, address: &str) -> bool {
         self.members.iter().any(|it| is_same_address(&it.address, address))
     }
 
     /// Returns whether a server that was asked is no member any more.
-    pub fn has_removed(&self, (server, info): &State) -> bool {
+    pub(crate) fn has_removed(&self, (server, info): &State) -> bool {
         let is_certain = self.has_changed && self.is_of_leader;
         match info {
             // The member at this address is missing.
@@ -100,7 +100,7 @@ impl Roster {
     }
 
     /// Returns the number of a server that was asked. The others know that of a dead one.
-    pub fn id_of(&self, (server, info): &State) -> Option<u64> {
+    pub(crate) fn id_of(&self, (server, info): &State) -> Option<u64> {
         match info {
             Ok(info) => number(info, "server_id"),
             Err(_) => Some(self.members.iter().find(|it| is_same_address(&it.address, server))?.id),
@@ -108,19 +108,19 @@ impl Roster {
     }
 
     /// Returns whether too few voters are up to promote a new server that replaces none.
-    pub fn keeps_learner(&self, address: &str) -> bool {
+    pub(crate) fn keeps_learner(&self, address: &str) -> bool {
         let is_replacement = self.voters().any(|it| is_same_address(&it.address, address));
         let (all, up) = (self.voters().count(), self.voters().filter(|it| !it.is_silent).count());
         !is_replacement && up < all && 2 * up <= all + 1
     }
 
     /// Names the voters that don't answer the leader.
-    pub fn show_silent(&self) -> String {
+    pub(crate) fn show_silent(&self) -> String {
         show(self.voters().filter(|it| it.is_silent))
     }
 
     /// Says how many voters there are, and how many more of them may fail.
-    pub fn show_tolerance(&self) -> String {
+    pub(crate) fn show_tolerance(&self) -> String {
         let (all, up) = (self.voters().count(), self.voters().filter(|it| !it.is_silent).count());
         let voters = if all == 1 { "1 voter".into() } else { format!("{all} voters") };
         let down =
@@ -134,12 +134,12 @@ impl Roster {
 }
 
 /// Writes members as in `server 1 at db1:7001, server 2 at db2:7001`.
-pub fn show<'a>(members: impl Iterator<Item = &'a Member>) -> String {
+pub(crate) fn show<'a>(members: impl Iterator<Item = &'a Member>) -> String {
     members.map(|it| format!("server {it}")).collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the numbers of the new servers that haven't taken their places, each with the reason.
-pub fn obstacles(leader: &Info) -> impl Iterator<Item = (u64, &str)> {
+pub(crate) fn obstacles(leader: &Info) -> impl Iterator<Item = (u64, &str)> {
     items(leader, "changes_wait", ';').filter_map(|it| {
         let (id, why) = it.split_once('=')?;
         Some((id.parse().ok()?, why))
@@ -151,12 +151,12 @@ fn items<'a>(info: &'a Info, field: &str, separator: char) -> impl Iterator<Item
     info.get(field).into_iter().flat_map(move |it| it.split(separator))
 }
 
-pub fn infos(states: &[State]) -> impl Iterator<Item = &Info> {
+pub(crate) fn infos(states: &[State]) -> impl Iterator<Item = &Info> {
     states.iter().filter_map(|(_, info)| info.as_ref().ok())
 }
 
 /// Returns the state of the leader, also if the user hasn't named that server.
-pub fn find_leader(servers: &Servers, states: &[State]) -> Option<Info> {
+pub(crate) fn find_leader(servers: &Servers, states: &[State]) -> Option<Info> {
     let leads = |info: &Info| role(info) == "leader";
     let named = infos(states).filter(|info| leads(info)).max_by_key(|info| number(info, "term"));
     let ask = |info| Some(servers.ask_leader(info)?.0);

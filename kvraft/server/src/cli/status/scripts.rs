@@ -1,14 +1,14 @@
 //! Tells a server that runs a long script from one that hangs.
 
-use crate::client::{Client, Failure, NO_REPLY, Servers, State, parse_info};
+use crate::cli::client::{Client, Failure, NO_REPLY, Servers, State, parse_info};
 
 const BUSY: &str = "busy: ";
 
-pub const ADVICE: &str = "the leader runs a long command, so all its clients wait. Send SCRIPT \
+pub(crate) const ADVICE: &str = "the leader runs a long command, so all its clients wait. Send SCRIPT \
     KILL to any server if it has a script, or wait for --max-run-time. It then changes nothing";
 
 /// Asks servers for their states. The failure of a server in a long script names that script.
-pub fn states(servers: &Servers) -> Result<Vec<State>, String> {
+pub(crate) fn states(servers: &Servers) -> Result<Vec<State>, String> {
     let mut states = servers.states()?;
     for (server, answer) in &mut states {
         if answer.as_ref().is_err_and(|it| it.text() == NO_REPLY)
@@ -28,6 +28,6 @@ fn long_script(servers: &Servers, server: &str) -> Option<String> {
 }
 
 /// Returns whether a server runs a long script.
-pub fn is_busy((_, answer): &State) -> bool {
+pub(crate) fn is_busy((_, answer): &State) -> bool {
     answer.as_ref().is_err_and(|it| it.text().starts_with(BUSY))
 }

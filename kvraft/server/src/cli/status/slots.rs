@@ -1,7 +1,7 @@
 //! The largest slots of a store, for `kvraft status --slots`.
 
-use crate::admin::{Admin, finish};
-use crate::output::{print_line, warn};
+use crate::cli::admin::{Admin, finish};
+use crate::cli::output::{print_line, warn};
 use kvraft_store::handover::Phase;
 use kvraft_store::sharding::admin::Overview;
 use kvraft_store::sharding::internal::sizes;
@@ -9,7 +9,7 @@ use serde::Serialize;
 use std::cmp::Reverse;
 
 #[derive(Serialize)]
-pub struct LargeSlot {
+pub(crate) struct LargeSlot {
     slot: u16,
     group: u32,
     keys: u64,
@@ -19,7 +19,7 @@ pub struct LargeSlot {
 }
 
 /// Returns the largest slots that the groups serve, the largest first.
-pub fn largest(admin: &mut Admin, overview: &Overview, count: usize) -> Vec<LargeSlot> {
+pub(crate) fn largest(admin: &mut Admin, overview: &Overview, count: usize) -> Vec<LargeSlot> {
     let mut slots = Vec::new();
     for group in overview.plan.living() {
         let Some(own) = overview.membership(group.id) else { continue };
@@ -46,7 +46,7 @@ pub fn largest(admin: &mut Admin, overview: &Overview, count: usize) -> Vec<Larg
     slots
 }
 
-pub fn print(slots: &[LargeSlot]) -> Result<(), String> {
+pub(crate) fn print(slots: &[LargeSlot]) -> Result<(), String> {
     print_line!("slot   group         keys        bytes  one of its keys")?;
     slots.iter().try_for_each(|LargeSlot { slot, group, keys, data_bytes, example }| {
         print_line!("{slot:<6} {group:<5} {keys:>12} {data_bytes:>12}  {example}")

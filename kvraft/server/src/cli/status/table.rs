@@ -1,12 +1,12 @@
 //! The servers in `kvraft status`.
 
 use super::cluster::Cluster;
-use crate::client::{Failure, Info, is_cut_off, number, role};
-use crate::output::print_line;
+use crate::cli::client::{Failure, Info, is_cut_off, number, role};
+use crate::cli::output::print_line;
 use serde::Serialize;
 
 /// Returns the rows for the servers of a cluster.
-pub fn rows(cluster: &Cluster) -> Vec<Row<'_>> {
+pub(crate) fn rows(cluster: &Cluster) -> Vec<Row<'_>> {
     let Cluster { group, states, removed, roster, .. } = cluster;
     let commits = states.iter().filter_map(|(_, info)| number(info.as_ref().ok()?, "commit_index"));
     let commit = commits.max().unwrap_or_default();
@@ -36,7 +36,7 @@ pub fn rows(cluster: &Cluster) -> Vec<Row<'_>> {
 
 /// What `kvraft status` shows about a server.
 #[derive(Serialize)]
-pub struct Row<'a> {
+pub(crate) struct Row<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     group: Option<u32>,
     /// Until the list changes, the numbers are the places in `--peers`.
@@ -96,7 +96,7 @@ impl<'a> Figures<'a> {
     }
 }
 
-pub fn print(rows: &[Row<'_>]) -> Result<(), String> {
+pub(crate) fn print(rows: &[Row<'_>]) -> Result<(), String> {
     let group = if rows.iter().any(|it| it.group.is_some()) { "group  " } else { "" };
     let title = if rows.iter().any(|it| it.has_changed) { "number  " } else { "" };
     print_line!(

@@ -2,12 +2,12 @@
 //! after a failover or a restart.
 
 use super::cluster::Cluster;
-use crate::client::{Servers, number, parse_info};
-use kvraft_server::access::Access;
+use crate::access::Access;
+use crate::cli::client::{Servers, number, parse_info};
 use std::collections::BTreeMap;
 
 /// Returns a sentence for each problem. Versions up to 0.5.0 show nothing of their users.
-pub fn problems(clusters: &[Cluster], access: &Access) -> Result<Vec<String>, String> {
+pub(crate) fn problems(clusters: &[Cluster], access: &Access) -> Result<Vec<String>, String> {
     let (mut problems, mut checksums) = (Vec::new(), Vec::new());
     for (server, info) in clusters.iter().flat_map(|it| &it.states) {
         let Ok(info) = info else { continue };

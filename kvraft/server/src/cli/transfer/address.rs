@@ -3,16 +3,16 @@
 
 use super::tls;
 use super::wire::{Command, command};
-use crate::{admin::operator, client::Addresses};
+use crate::cli::{admin::operator, client::Addresses};
+use crate::{access::Access, admin::one_store};
 use kvraft_host::operator::client::{Client, ClientError};
-use kvraft_server::{access::Access, admin::one_store};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const FORMS: &str = "write HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE";
 
 #[derive(Clone, Debug, Default)]
-pub struct Address {
+pub(crate) struct Address {
     /// The host and the port.
     pub server: String,
     /// Empty if there is none, as is the password.
@@ -31,13 +31,17 @@ struct ClusterAccess {
 }
 
 impl Address {
-    pub fn of_cluster(server: &str, certificates: Option<&Path>, password: Option<String>) -> Self {
+    pub(crate) fn of_cluster(
+        server: &str,
+        certificates: Option<&Path>,
+        password: Option<String>,
+    ) -> Self {
         let (server, certificates) = (server.into(), certificates.map(PathBuf::from));
         Self { server, cluster: Some(ClusterAccess { certificates, password }), ..Self::default() }
     }
 
     /// Returns the named servers, if they are of one store.
-    pub fn all_of_cluster(named: &Addresses, access: &Access) -> Result<Vec<Self>, String> {
+    pub(crate) fn all_of_cluster(named: &Addresses, access: &Access) -> Result<Vec<Self>, String> {
         let (servers, password) = (named.list(), access.password()?);
         if servers.is_empty() {
             return Err("--cluster names no server".into());
@@ -48,7 +52,7 @@ impl Address {
     }
 
     /// Reads the address of Redis. An error lacks its subject.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let (scheme, rest) = text.trim().split_once("://").unwrap_or(("redis", text.trim()));
         let has_tls = match &*scheme.to_ascii_lowercase() {
             "redis" | "valkey" => false,
@@ -82,7 +86,7 @@ impl Address {
     }
 
     /// Takes the password from the variable of `redis-cli`, unless the address has one.
-    pub fn with_password_of_variable(mut self) -> Self {
+    pub(crate) fn with_password_of_variable(mut self) -> Self {
         if self.password.is_empty() {
             let variable = std::env::var_os("REDISCLI_AUTH").unwrap_or_default();
             self.password = variable.into_encoded_bytes();
@@ -90,12 +94,12 @@ impl Address {
         self
     }
 
-    pub fn is_cluster(&self) -> bool {
+    pub(crate) fn is_cluster(&self) -> bool {
         self.cluster.is_some()
     }
 
     /// Connects. The caller then sends the [greeting](Self::greeting).
-    pub fn open(&self, timeout: Duration) -> Result<Client, ClientError> {
+    pub(crate) fn open(&self, timeout: Duration) -> Result<Client, ClientError> {
         match &self.cluster {
             Some(ClusterAccess { certificates, password }) => {
                 let (certificates, password) = (certificates.as_deref(), password.as_deref());
@@ -116,7 +120,7 @@ impl Address {
     }
 
     /// Returns the commands that log in at Redis, and select the database.
-    pub fn greeting(&self) -> Vec<Command> {
+    pub(crate) fn greeting(&self) -> Vec<Command> {
         let Self { user, password, database, .. } = self;
         let mut commands = Vec::new();
         if !user.is_empty() {

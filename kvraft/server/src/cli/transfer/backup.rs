@@ -13,9 +13,9 @@ use super::link::Link;
 use super::seen::Seen;
 use super::target::Target;
 use super::wire::command;
-use crate::client::{Addresses, Timeout};
-use crate::groups::parse_database;
-use kvraft_server::access::Access;
+use crate::access::Access;
+use crate::cli::client::{Addresses, Timeout};
+use crate::cli::groups::parse_database;
 use share::Share;
 use std::path::Path;
 use std::process::ExitCode;
@@ -23,7 +23,7 @@ use std::process::ExitCode;
 #[derive(clap::Args)]
 #[command(next_help_heading = "One database, into a running store")]
 #[command(mut_arg("cluster", |it| it.default_value(None)))]
-pub struct OneDatabase {
+pub(crate) struct OneDatabase {
     /// Copy this database of the backup into the store of --cluster. Stop its clients first
     #[arg(long, value_name = "N", value_parser = parse_database, requires = "cluster")]
     pub database: Option<u8>,
@@ -42,7 +42,7 @@ pub struct OneDatabase {
 }
 
 impl OneDatabase {
-    pub fn restore(&self, file: &Path, database: u8) -> Result<ExitCode, String> {
+    pub(crate) fn restore(&self, file: &Path, database: u8) -> Result<ExitCode, String> {
         let unchanged =
             |why| format!("can't restore {}: {why}. Nothing has changed", file.display());
         let into = self.into.unwrap_or(database);

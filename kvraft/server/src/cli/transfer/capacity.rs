@@ -6,17 +6,17 @@
 use super::address::Address;
 use super::target::{RECEIPT_BYTES, Target, max_value};
 use super::wire::{command, exchange};
-use crate::admin::{self, Admin, finish};
-use crate::client::{Info, has_groups, is_same_cluster, members, number, part, role};
+use crate::access::Access;
+use crate::cli::admin::{self, Admin, finish};
+use crate::cli::client::{Info, has_groups, is_same_cluster, members, number, part, role};
 use kvraft_engine::slots::{BySlot, slot_of_database};
-use kvraft_server::access::Access;
 use kvraft_store::MAX_VALUE;
 use std::collections::BTreeMap;
 use std::slice;
 use std::time::Duration;
 
 /// A server that takes longer counts as down.
-pub const TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What one server has, and what it can take.
 struct Server {
@@ -52,7 +52,7 @@ impl Server {
 }
 
 /// A group, or a cluster without groups.
-pub struct Group {
+pub(crate) struct Group {
     /// What messages call it.
     pub name: String,
     /// Those that answer.
@@ -76,11 +76,11 @@ impl Group {
         self.infos().filter_map(|it| number(it, "max_data_bytes")).min().unwrap_or(u64::MAX)
     }
 
-    pub fn answers(&self) -> bool {
+    pub(crate) fn answers(&self) -> bool {
         !self.servers.is_empty()
     }
 
-    pub fn voter_addresses(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn voter_addresses(&self) -> impl Iterator<Item = String> {
         self.voters().map(|it| it.address.clone())
     }
 
@@ -97,35 +97,35 @@ impl Group {
         voters.map_or(self.servers.len(), |it| it as usize) / 2 + 1
     }
 
-    pub fn has_majority(&self) -> bool {
+    pub(crate) fn has_majority(&self) -> bool {
         self.voters().count() >= self.majority()
     }
 
-    pub fn tells_disk_space(&self) -> bool {
+    pub(crate) fn tells_disk_space(&self) -> bool {
         self.servers.iter().any(|it| it.free_disk > Some(0))
     }
 
-    pub fn has_database_limits(&self) -> bool {
+    pub(crate) fn has_database_limits(&self) -> bool {
         self.infos().flat_map(Info::values).any(|it| it.contains(",policy="))
     }
 
     /// Returns the bytes that are left below `--max-data`.
-    pub fn free(&self) -> u64 {
+    pub(crate) fn free(&self) -> u64 {
         self.max_data().saturating_sub(self.used())
     }
 
-    pub fn max_value(&self) -> usize {
+    pub(crate) fn max_value(&self) -> usize {
         self.servers.iter().filter_map(|it| it.max_value).min().unwrap_or(usize::MAX)
     }
 
     /// Returns how much it has of a database. Version 0.5.0 doesn't tell.
-    pub fn size_of(&self, database: u32) -> Option<u64> {
+    pub(crate) fn size_of(&self, database: u32) -> Option<u64> {
         part(self.latest()?, &format!("database{database}"), "bytes")
     }
 
     /// Checks `--max-data` and the disks, for `added` bytes that arrive after `deleted` bytes have
     /// gone. An error lacks its subject.
-    pub fn check(&self, added: u64, deleted: u64) -> Result<(), String> {
+    pub(crate) fn check(&self, added: u64, deleted: u64) -> Result<(), String> {
         let needs = format!("needs about {} in {}", show(added), self.name);
         let (kept, limit) = (self.used().saturating_sub(deleted), self.max_data());
         let receipt = if self.infos().any(has_groups) { RECEIPT_BYTES } else { 0 };
@@ -158,13 +158,13 @@ impl Group {
 }
 
 /// The groups of a store, by their numbers. The number 0 stands for the whole store.
-pub struct Capacity {
+pub(crate) struct Capacity {
     pub owners: BySlot<u32>,
     pub groups: BTreeMap<u32, Group>,
 }
 
 impl Capacity {
-    pub fn unknown() -> Self {
+    pub(crate) fn unknown() -> Self {
         Self::of_cluster(Vec::new())
     }
 
@@ -174,7 +174,7 @@ impl Capacity {
     }
 
     /// Asks all servers of the target's store. With groups, that needs an admin.
-    pub fn ask(target: &Target, access: &Access) -> Result<Self, String> {
+    pub(crate) fn ask(target: &Target, access: &Access) -> Result<Self, String> {
         let mut admin = admin::connect(access)?;
         let named = target.link.addresses();
         if !has_groups(&target.info) {
@@ -203,13 +203,13 @@ impl Capacity {
     }
 
     /// Returns the group that has a whole database.
-    pub fn owner(&self, database: u32) -> Option<&Group> {
+    pub(crate) fn owner(&self, database: u32) -> Option<&Group> {
         self.groups.get(self.owners.get(slot_of_database(database.try_into().ok()?)))
     }
 
     /// Fails if a database would refuse writes or evict keys, once it has grown by `added` bytes
     /// and lost `deleted` bytes. Tells the target if there is no room for a receipt then.
-    pub fn fit_database(
+    pub(crate) fn fit_database(
         &self,
         target: &mut Target,
         database: u32,
@@ -240,7 +240,7 @@ impl Capacity {
     }
 }
 
-pub fn show(bytes: u64) -> String {
+pub(crate) fn show(bytes: u64) -> String {
     if bytes < 1_000_000 {
         format!("{bytes} bytes")
     } else {

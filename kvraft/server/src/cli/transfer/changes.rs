@@ -4,7 +4,7 @@
 //! it, and some providers hide it. Then the calls of commands decide. They can't decide alone,
 //! because a write such as `LPOP` may change nothing.
 
-use crate::client::{Info, number, part};
+use crate::cli::client::{Info, number, part};
 
 /// Commands that change data whenever they succeed, or nearly.
 const SURE_WRITES: &str = "append decr decrby flushall flushdb getset hincrby hincrbyfloat hmset \
@@ -26,13 +26,13 @@ const EXPIRIES: &str = "del unlink hdel";
 
 /// The answers to `INFO` and `INFO commandstats`. Each is empty if the source has refused it.
 #[derive(Default)]
-pub struct Counters {
+pub(crate) struct Counters {
     pub info: Info,
     pub calls: Info,
 }
 
 #[derive(Debug, PartialEq)]
-pub enum Writes {
+pub(crate) enum Writes {
     None,
     Sure,
     /// Clients have sent these commands, which may have changed nothing.
@@ -45,12 +45,12 @@ fn is_in(list: &str, name: &str) -> bool {
 }
 
 impl Counters {
-    pub fn is_replica(&self) -> bool {
+    pub(crate) fn is_replica(&self) -> bool {
         self.info.get("role").is_some_and(|it| it == "slave")
     }
 
     /// Redis and Valkey have different names for this number, and early versions lack it.
-    pub fn hashes_with_field_ttls(&self, database: &str) -> Option<u64> {
+    pub(crate) fn hashes_with_field_ttls(&self, database: &str) -> Option<u64> {
         let count = |name| part(&self.info, database, name);
         count("subexpiry").or(count("keys_with_volatile_items"))
     }
@@ -82,7 +82,7 @@ impl Counters {
         Some(names)
     }
 
-    pub fn writes_since(&self, before: &Self, database: &str) -> Writes {
+    pub(crate) fn writes_since(&self, before: &Self, database: &str) -> Writes {
         let differs = |field: &str| self.info.get(field) != before.info.get(field);
         // A replica loads the data of another master without counting anything.
         if differs("role") || self.is_replica() && differs("master_replid") {
@@ -125,7 +125,7 @@ impl Counters {
 fn writes_are_told_from_saves_and_expiries() {
     let counters = |text: &str| {
         let text = text.replace("dirty", "rdb_changes_since_last_save").replace(' ', "\n");
-        let info = crate::client::parse_info(text.replace('+', "cmdstat_").as_bytes());
+        let info = crate::cli::client::parse_info(text.replace('+', "cmdstat_").as_bytes());
         let (calls, info) = info.into_iter().partition(|it| it.0.starts_with("cmdstat_"));
         Counters { info, calls }
     };

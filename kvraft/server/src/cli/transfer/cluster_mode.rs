@@ -2,14 +2,14 @@
 
 use kvraft_engine::slots::{SLOTS, slot_of};
 
-pub struct TempKeyNames {
+pub(crate) struct TempKeyNames {
     prefix: String,
     /// For each slot, a number that is a hash tag of that slot.
     tags: Vec<u32>,
 }
 
 impl TempKeyNames {
-    pub fn new(prefix: &str) -> Self {
+    pub(crate) fn new(prefix: &str) -> Self {
         let (mut tags, mut missing, mut number) = (vec![0; SLOTS.into()], SLOTS, 0_u32);
         while missing > 0 {
             number += 1;
@@ -23,7 +23,7 @@ impl TempKeyNames {
     }
 
     /// Returns a name in the slot of this key.
-    pub fn beside(&self, key: &[u8]) -> Vec<u8> {
+    pub(crate) fn beside(&self, key: &[u8]) -> Vec<u8> {
         format!("{}:{{{}}}", self.prefix, self.tags[usize::from(slot_of(key))]).into()
     }
 }

@@ -7,7 +7,7 @@ use super::seen::{SCANS, Seen};
 use super::source::{CUT_OFF, Read, Source};
 use super::target::{BATCH_BYTES, Target};
 use super::wire::{Command, Reply, command, size};
-use crate::output::Progress;
+use crate::cli::output::Progress;
 use kvraft_host::resp::ErrorReply;
 use kvraft_store::MAX_KEY;
 use std::time::Instant;
@@ -24,7 +24,7 @@ enum FieldTtls {
 }
 
 /// Copies the selected database.
-pub struct Copier<'a> {
+pub(crate) struct Copier<'a> {
     pub source: &'a mut Source,
     pub target: &'a mut Target,
     progress: Progress,
@@ -33,7 +33,7 @@ pub struct Copier<'a> {
 }
 
 impl<'a> Copier<'a> {
-    pub fn new(source: &'a mut Source, target: &'a mut Target) -> Self {
+    pub(crate) fn new(source: &'a mut Source, target: &'a mut Target) -> Self {
         source.max_value = target.max_value;
         let field_ttls = match source.before.hashes_with_field_ttls(&source.database()) {
             _ if source.address.is_cluster() => FieldTtls::None,
@@ -45,7 +45,7 @@ impl<'a> Copier<'a> {
     }
 
     /// `total` is the number of keys, if that is known. Returns the keys of the source.
-    pub fn copy_all(mut self, total: Option<u64>) -> Result<Seen, String> {
+    pub(crate) fn copy_all(mut self, total: Option<u64>) -> Result<Seen, String> {
         let total = total.map_or_else(String::new, |it| format!(" of {it}"));
         let stage = if self.target.tally.is_some() { "estimating the size: " } else { "" };
         let (mut pages, mut scans) = (Pieces::of_names(), 1);
@@ -314,7 +314,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Fails if the target wouldn't take a value or an element of this size.
-    pub fn check_size(&self, bytes: u64) -> Result<(), Stop> {
+    pub(crate) fn check_size(&self, bytes: u64) -> Result<(), Stop> {
         let (limit, target) = (self.target.max_value, self.target.link.direction.target());
         if bytes > limit as u64 {
             return Err(Stop::LeftOut(format!(
@@ -324,13 +324,13 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    pub fn show_elements(&mut self, key: &Key<'_>, count: u64) {
+    pub(crate) fn show_elements(&mut self, key: &Key<'_>, count: u64) {
         let (copied, length) = (self.target.report.copied, key.length);
         self.progress.show(&format!("{copied} keys, and {count} of {length} elements of the next"));
     }
 
     /// Sends a command about one key, whose reply is known to fit.
-    pub fn read(&mut self, command: Command) -> Result<Reply, Stop> {
+    pub(crate) fn read(&mut self, command: Command) -> Result<Reply, Stop> {
         let reply = self.source.read(command)?;
         check(self.source, &reply).map(|()| reply)
     }

@@ -4,14 +4,14 @@ use super::copy::Copier;
 use super::source::Source;
 use super::target::Target;
 use super::wire::command;
-use crate::client::{has_groups, keys_by_database};
-use crate::output::warn;
+use crate::cli::client::{has_groups, keys_by_database};
+use crate::cli::output::warn;
 use kvraft_host::resp::ErrorReply;
 use kvraft_store::DATABASES;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The databases that the user wants.
-pub enum Choice {
+pub(crate) enum Choice {
     All,
     Listed(BTreeSet<u32>),
     /// One database, which gets another number at the target.
@@ -22,7 +22,7 @@ pub enum Choice {
 }
 
 /// The result of `SELECT`.
-pub enum Selected {
+pub(crate) enum Selected {
     Done,
     /// The server lacks or forbids the database, and has answered with this error.
     Refused(String),
@@ -58,7 +58,11 @@ fn count_keys(source: &mut Source) -> Result<(Sizes, Vec<u32>), String> {
 }
 
 /// Returns the numbers that the copied databases have at the source.
-pub fn copy(choice: &Choice, source: &mut Source, target: &mut Target) -> Result<Vec<u32>, String> {
+pub(crate) fn copy(
+    choice: &Choice,
+    source: &mut Source,
+    target: &mut Target,
+) -> Result<Vec<u32>, String> {
     let is_cluster = source.address.is_cluster();
     let (sizes, unknown) = if is_cluster {
         count_keys(source)?

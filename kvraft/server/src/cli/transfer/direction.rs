@@ -1,7 +1,7 @@
 //! Whether keys are copied into the cluster, or out of it.
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
+pub(crate) enum Direction {
     /// From Redis to the cluster.
     Import,
     Export,

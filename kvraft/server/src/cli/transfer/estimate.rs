@@ -10,9 +10,9 @@ use super::report::TransferReport;
 use super::source::Source;
 use super::tally::Tally;
 use super::target::Target;
-use crate::client::number;
-use crate::output::{print_line, warn};
-use kvraft_server::access::Access;
+use crate::access::Access;
+use crate::cli::client::number;
+use crate::cli::output::{print_line, warn};
 
 /// The keys count less than this many times Redis's memory, even in compressed lists of one letter.
 const MAX_EXPANSION: u64 = 1_000;
@@ -21,7 +21,7 @@ const MAX_EXPANSION: u64 = 1_000;
 const MAX_PLAIN_EXPANSION: u64 = 100;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Estimate {
+pub(crate) enum Estimate {
     /// Copy the keys if they fit.
     First,
     /// Print the sizes, and copy nothing.
@@ -38,7 +38,7 @@ fn has_ample_space(capacity: &Capacity, source: &Source) -> bool {
 }
 
 /// Fails if the chosen databases don't fit.
-pub fn check(
+pub(crate) fn check(
     estimate: Estimate,
     choice: &Choice,
     source: &mut Source,

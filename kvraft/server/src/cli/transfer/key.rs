@@ -18,7 +18,7 @@ const MAX_COMPRESSION: u64 = 100;
 const MAX_TTL_MS: u64 = i64::MAX as u64 - (1 << 43);
 
 #[derive(Clone, Copy, PartialEq)]
-pub enum Type {
+pub(crate) enum Type {
     String,
     List,
     Hash,
@@ -29,7 +29,7 @@ pub enum Type {
 
 impl Type {
     /// Reads an answer to `TYPE`.
-    pub fn parse(name: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(name: &[u8]) -> Option<Self> {
         Some(match name {
             b"string" => Self::String,
             b"list" => Self::List,
@@ -41,7 +41,7 @@ impl Type {
         })
     }
 
-    pub fn length_command(self) -> &'static str {
+    pub(crate) fn length_command(self) -> &'static str {
         match self {
             Self::String => "STRLEN",
             Self::List => "LLEN",
@@ -53,25 +53,25 @@ impl Type {
     }
 
     /// Returns how many items of a reply make one element.
-    pub fn width(self) -> usize {
+    pub(crate) fn width(self) -> usize {
         if matches!(self, Self::Hash | Self::SortedSet) { 2 } else { 1 }
     }
 }
 
 #[derive(Clone, Copy)]
-pub struct Ttl {
+pub(crate) struct Ttl {
     pub millis: u64,
     pub read_at: Instant,
 }
 
 impl Ttl {
     /// Returns `None` if the key has expired.
-    pub fn millis_left(self) -> Option<u64> {
+    pub(crate) fn millis_left(self) -> Option<u64> {
         self.millis.min(MAX_TTL_MS).checked_sub(self.read_at.elapsed().as_millis() as u64)
     }
 }
 
-pub struct Key<'a> {
+pub(crate) struct Key<'a> {
     pub name: &'a [u8],
     pub kind: Type,
     pub ttl: Option<Ttl>,
@@ -83,7 +83,7 @@ pub struct Key<'a> {
 
 impl Key<'_> {
     /// Returns the size of a reply with the whole key, unless Redis has compressed it.
-    pub fn likely_bytes(&self) -> u64 {
+    pub(crate) fn likely_bytes(&self) -> u64 {
         if self.kind == Type::String {
             return self.length;
         }
@@ -91,7 +91,7 @@ impl Key<'_> {
     }
 
     /// Returns the largest size that a reply with the whole key can have.
-    pub fn max_bytes(&self) -> u64 {
+    pub(crate) fn max_bytes(&self) -> u64 {
         if matches!(self.kind, Type::List | Type::Stream) {
             return self.memory.unwrap_or(u64::MAX).saturating_mul(MAX_COMPRESSION);
         }
@@ -99,14 +99,14 @@ impl Key<'_> {
     }
 
     /// Returns the TTL for the target.
-    pub fn millis_left(&self) -> Result<Option<String>, Stop> {
+    pub(crate) fn millis_left(&self) -> Result<Option<String>, Stop> {
         let Some(ttl) = self.ttl else { return Ok(None) };
         Ok(Some((ttl.millis_left().ok_or(Stop::Vanished)? + 1).to_string()))
     }
 }
 
 /// Why a key isn't copied.
-pub enum Stop {
+pub(crate) enum Stop {
     Vanished,
     LeftOut(String),
     /// The whole copy ends.
@@ -119,12 +119,12 @@ impl From<String> for Stop {
     }
 }
 
-pub fn ensure(condition: bool, why: &str) -> Result<(), Stop> {
+pub(crate) fn ensure(condition: bool, why: &str) -> Result<(), Stop> {
     if condition { Ok(()) } else { Err(Stop::LeftOut(why.into())) }
 }
 
 /// Tells the errors that concern one key from those that end the whole copy.
-pub fn check(source: &Source, reply: &Reply) -> Result<(), Stop> {
+pub(crate) fn check(source: &Source, reply: &Reply) -> Result<(), Stop> {
     let Some(error) = reply.error() else { return Ok(()) };
     Err(match reply.code() {
         Some("WRONGTYPE" | "NOGROUP") => Stop::LeftOut(CHANGED.into()),

@@ -5,12 +5,12 @@ use super::address::Address;
 use super::databases::Selected;
 use super::direction::Direction;
 use super::wire::{Command, Reply, command, exchange, size};
-use crate::advice;
-use crate::client::Failure;
-use crate::output::warn;
+use crate::admin::operator::Retry;
+use crate::cli::advice;
+use crate::cli::client::Failure;
+use crate::cli::output::warn;
 use kvraft_host::operator::client::{Client, ClientError};
 use kvraft_host::resp::ErrorReply;
-use kvraft_server::admin::operator::Retry;
 use std::io::ErrorKind;
 use std::time::Duration;
 
@@ -18,9 +18,9 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// No server takes a longer value.
-pub const MAX_BULK: usize = 512 << 20;
+pub(crate) const MAX_BULK: usize = 512 << 20;
 
-pub struct Link {
+pub(crate) struct Link {
     pub direction: Direction,
     /// The first one is in use.
     servers: Vec<Address>,
@@ -35,30 +35,30 @@ pub struct Link {
 }
 
 impl Link {
-    pub fn new(direction: Direction, servers: Vec<Address>, wait: Duration) -> Self {
+    pub(crate) fn new(direction: Direction, servers: Vec<Address>, wait: Duration) -> Self {
         let (timeout, hung) = (TIMEOUT, Vec::new());
         Self { direction, servers, wait, warn: Some(warn), client: None, timeout, hung }
     }
 
-    pub fn server(&self) -> &str {
+    pub(crate) fn server(&self) -> &str {
         &self.servers[0].server
     }
 
-    pub fn retry(&self) -> Retry {
+    pub(crate) fn retry(&self) -> Retry {
         Retry::new(self.wait, self.warn)
     }
 
-    pub fn addresses(&self) -> Vec<String> {
+    pub(crate) fn addresses(&self) -> Vec<String> {
         self.servers.iter().map(|it| it.server.clone()).collect()
     }
 
     /// Returns a server of the cluster that can read.
-    pub fn find_server(&mut self) -> Result<Address, String> {
+    pub(crate) fn find_server(&mut self) -> Result<Address, String> {
         self.ask(command!["EXISTS", ""])?;
         Ok(self.servers[0].clone())
     }
 
-    pub fn select(&mut self, database: u32) -> Result<Selected, String> {
+    pub(crate) fn select(&mut self, database: u32) -> Result<Selected, String> {
         if self.servers[0].database.unwrap_or(0) == database {
             return Ok(Selected::Done);
         }
@@ -74,7 +74,7 @@ impl Link {
     }
 
     /// Fails if a reply is an error.
-    pub fn accepted(&self, reply: Reply) -> Result<Reply, String> {
+    pub(crate) fn accepted(&self, reply: Reply) -> Result<Reply, String> {
         match reply {
             Reply::Error(error) => Err(format!("{} answers: {error}", self.direction.target())),
             reply => Ok(reply),
@@ -82,17 +82,17 @@ impl Link {
     }
 
     /// Like [`repeat`](Self::repeat), but fails if a command is refused.
-    pub fn pipeline(&mut self, commands: &[Command]) -> Result<Vec<Reply>, String> {
+    pub(crate) fn pipeline(&mut self, commands: &[Command]) -> Result<Vec<Reply>, String> {
         self.repeat(commands)?.into_iter().map(|reply| self.accepted(reply)).collect()
     }
 
     /// Like [`repeat`](Self::repeat), for one command.
-    pub fn ask(&mut self, command: Command) -> Result<Reply, String> {
+    pub(crate) fn ask(&mut self, command: Command) -> Result<Reply, String> {
         Ok(self.repeat(&[command])?.remove(0))
     }
 
     /// Repeats commands until each has a result, or an error that a later attempt would give too.
-    pub fn repeat(&mut self, commands: &[Command]) -> Result<Vec<Reply>, String> {
+    pub(crate) fn repeat(&mut self, commands: &[Command]) -> Result<Vec<Reply>, String> {
         let largest = commands.iter().map(|it| size(it)).max().unwrap_or(0);
         let is_cluster = self.servers[0].is_cluster();
         // Redis gets only one attempt.
@@ -151,7 +151,7 @@ impl Link {
     }
 
     /// Sends a command if there is a connection, whatever comes of it.
-    pub fn attempt_once(&mut self, command: Command) {
+    pub(crate) fn attempt_once(&mut self, command: Command) {
         if let Some(client) = &mut self.client {
             let _ = exchange(client, &[command], MAX_BULK);
         }
@@ -160,7 +160,7 @@ impl Link {
 
 /// Pauses and returns true if a write should wait for the disks. A copy can outrun the snapshots,
 /// and deleted keys leave the disks only with the next one.
-pub fn pauses_for_disks(reply: &Reply, retry: &Retry) -> bool {
+pub(crate) fn pauses_for_disks(reply: &Reply, retry: &Retry) -> bool {
     reply.known_error() == Some(ErrorReply::DiskFull)
         && retry.wait(ErrorReply::DiskFull.text()).is_ok()
 }

@@ -15,10 +15,10 @@
 //!   the source can evict keys, the import leaves out collections that don't fit into one reply,
 //!   unless the user gives `--free-memory`.
 
-use crate::client::{Info, number};
+use crate::cli::client::{Info, number};
 
 /// The settings that matter, for `CONFIG GET`.
-pub const SETTINGS: [&str; 6] = [
+pub(crate) const SETTINGS: [&str; 6] = [
     "maxmemory",
     "maxmemory-policy",
     "maxmemory-clients",
@@ -40,7 +40,7 @@ const RESERVE: u64 = 96 << 10;
 /// Allows for what Redis allocates beside the bytes of a key or an element.
 const BYTES_PER_WORD: u64 = 128;
 
-pub struct Memory {
+pub(crate) struct Memory {
     settings: Info,
     /// The value of `--free-memory`, which replaces what the source tells.
     given: Option<u64>,
@@ -55,7 +55,7 @@ pub struct Memory {
 
 impl Memory {
     /// Takes the answers to `INFO` and `CONFIG GET`, which are empty if they were refused.
-    pub fn new(info: &Info, settings: Info, given: Option<u64>) -> Self {
+    pub(crate) fn new(info: &Info, settings: Info, given: Option<u64>) -> Self {
         let policy = info.get("maxmemory_policy").or(settings.get("maxmemory-policy"));
         let policy = policy.map_or("", String::as_str);
         let mut databases = info.iter().filter(|(name, _)| name.starts_with("db"));
@@ -79,7 +79,7 @@ impl Memory {
     }
 
     /// Takes the fields of `INFO memory`.
-    pub fn update(&mut self, info: &Info) {
+    pub(crate) fn update(&mut self, info: &Info) {
         let limit = number(info, "maxmemory").or(number(&self.settings, "maxmemory"));
         let used = number(info, "used_memory");
         self.free = match (limit, used) {
@@ -114,45 +114,45 @@ impl Memory {
         limits.filter_map(|it| it.parse().ok()).filter(|it| *it > 0).min().unwrap_or(u64::MAX)
     }
 
-    pub fn has_settings(&self) -> bool {
+    pub(crate) fn has_settings(&self) -> bool {
         !self.settings.is_empty()
     }
 
     /// Returns true also if the source doesn't tell.
-    pub fn may_compress_lists(&self) -> bool {
+    pub(crate) fn may_compress_lists(&self) -> bool {
         number(&self.settings, "list-compress-depth") != Some(0)
     }
 
     /// Returns the size of the largest reply that does no harm.
-    pub fn max_reply(&self) -> u64 {
+    pub(crate) fn max_reply(&self) -> u64 {
         let free = self.given.or(self.free).unwrap_or(0).min(self.free_for_client);
         // The allocator rounds a size up by as much as a quarter.
         (free.saturating_sub(RESERVE) / 4 * 3).max(MIN_REPLY)
     }
 
     /// Returns the size that the replies of one round trip should have.
-    pub fn piece(&self) -> u64 {
+    pub(crate) fn piece(&self) -> u64 {
         (self.max_reply() / 2).clamp(MIN_REPLY, self.max_piece)
     }
 
     /// Makes the pieces smaller, after the source has closed the connection at a limit that it
     /// doesn't tell.
-    pub fn halve_pieces(&mut self) {
+    pub(crate) fn halve_pieces(&mut self) {
         self.max_piece = (self.piece() / 2).max(MIN_REPLY);
     }
 
     /// Returns whether a reply of unknown size may cost keys, and the user hasn't accepted that.
-    pub fn is_at_risk(&self) -> bool {
+    pub(crate) fn is_at_risk(&self) -> bool {
         self.can_evict && self.given.is_none()
     }
 
     /// Returns whether the source may evict keys after it has used this many more bytes.
-    pub fn evicts_after(&self, bytes: u64) -> bool {
+    pub(crate) fn evicts_after(&self, bytes: u64) -> bool {
         self.can_evict && self.free.is_some_and(|free| free < bytes)
     }
 
     /// Fails if even the smallest reads may make the source evict keys.
-    pub fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), String> {
         if self.is_at_risk() && self.evicts_after(RESERVE) {
             return Err(format!(
                 "it has only {} bytes free below its maxmemory, so reading would make it evict \
@@ -166,7 +166,7 @@ impl Memory {
     }
 
     /// Fails if this many more bytes and words may make Redis evict keys.
-    pub fn check_write(&self, bytes: u64, words: u64) -> Result<(), String> {
+    pub(crate) fn check_write(&self, bytes: u64, words: u64) -> Result<(), String> {
         // The allocator adds up to a quarter. A table that grows can take more still, so the export
         // also counts the evictions.
         if self.evicts_after(RESERVE + bytes + bytes / 4 + BYTES_PER_WORD * words) {
@@ -180,7 +180,7 @@ impl Memory {
     }
 
     /// Returns why keys with a reply above [`max_reply`](Self::max_reply) are left out.
-    pub fn why_too_large(&self) -> &'static str {
+    pub(crate) fn why_too_large(&self) -> &'static str {
         match self.given.or(self.free) {
             None => {
                 "keys with an element above 16 KiB, because the source doesn't tell its free \
@@ -200,7 +200,7 @@ impl Memory {
 
 #[test]
 fn the_lowest_limit_decides() {
-    use crate::client::parse_info;
+    use crate::cli::client::parse_info;
     let used = "maxmemory:9000000\nused_memory:6000000\n";
     for (info, settings, free) in [
         (used, "", 3_000_000),

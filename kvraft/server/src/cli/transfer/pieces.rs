@@ -12,7 +12,7 @@ use kvraft_host::resp::ErrorReply;
 use kvraft_store::MAX_KEY;
 
 /// How many keys or elements one read asks for, at most.
-pub const PAGE: u64 = 500;
+pub(crate) const PAGE: u64 = 500;
 
 /// A larger key is measured even if it fits, because most of it may be in one piece.
 const MAX_UNMEASURED: u64 = 32 << 20;
@@ -21,18 +21,18 @@ const MAX_UNMEASURED: u64 = 32 << 20;
 /// for every this many elements of the list.
 const ELEMENTS_PER_STRIDE: u64 = 100_000;
 
-pub struct Piece {
+pub(crate) struct Piece {
     reply: Reply,
     has_cursor: bool,
 }
 
 impl Piece {
-    pub fn items(&self) -> &[Reply] {
+    pub(crate) fn items(&self) -> &[Reply] {
         if self.has_cursor { self.reply.at(1).items() } else { self.reply.items() }
     }
 }
 
-pub struct Pieces<'a> {
+pub(crate) struct Pieces<'a> {
     /// `None` for the names of the keys.
     key: Option<&'a Key<'a>>,
     /// The index, cursor or id at which the next piece begins. `None` after the last piece.
@@ -49,11 +49,11 @@ struct Measure {
 }
 
 impl<'a> Pieces<'a> {
-    pub fn of_names() -> Self {
+    pub(crate) fn of_names() -> Self {
         Self { key: None, at: Some("0".into()), count: PAGE, has_started: false }
     }
 
-    pub fn of(key: &'a Key<'a>, source: &Source) -> Self {
+    pub(crate) fn of(key: &'a Key<'a>, source: &Source) -> Self {
         let start = if key.kind == Type::Stream { "-" } else { "0" };
         let average = (key.likely_bytes() / key.length.max(1)).max(1);
         let count = (source.memory.piece() / average).clamp(1, PAGE);
@@ -61,11 +61,11 @@ impl<'a> Pieces<'a> {
     }
 
     /// For a key that fits into one reply. The caller sends [`first_read`](Self::first_read).
-    pub fn of_small(key: &'a Key<'a>) -> Self {
+    pub(crate) fn of_small(key: &'a Key<'a>) -> Self {
         Self { key: Some(key), at: Some("0".into()), count: PAGE, has_started: false }
     }
 
-    pub fn first_read(&self) -> Command {
+    pub(crate) fn first_read(&self) -> Command {
         self.read("0", self.count)
     }
 
@@ -85,7 +85,7 @@ impl<'a> Pieces<'a> {
         }
     }
 
-    pub fn next(&mut self, source: &mut Source) -> Result<Option<Piece>, Stop> {
+    pub(crate) fn next(&mut self, source: &mut Source) -> Result<Option<Piece>, Stop> {
         let Some(at) = self.at.clone() else { return Ok(None) };
         loop {
             source.refresh_memory()?;
@@ -133,7 +133,12 @@ impl<'a> Pieces<'a> {
     }
 
     /// Takes the reply to a read of this many elements, and moves on to the next piece.
-    pub fn accept(&mut self, source: &Source, reply: Reply, count: u64) -> Result<Piece, Stop> {
+    pub(crate) fn accept(
+        &mut self,
+        source: &Source,
+        reply: Reply,
+        count: u64,
+    ) -> Result<Piece, Stop> {
         check(source, &reply)?;
         let kind = self.key.map(|it| it.kind);
         let has_cursor = matches!(kind, None | Some(Type::Hash | Type::Set));
@@ -153,7 +158,11 @@ impl<'a> Pieces<'a> {
 }
 
 /// Sends an `XINFO`, whose reply can't be split.
-pub fn read_info(source: &mut Source, key: &Key<'_>, command: Command) -> Result<Reply, Stop> {
+pub(crate) fn read_info(
+    source: &mut Source,
+    key: &Key<'_>,
+    command: Command,
+) -> Result<Reply, Stop> {
     if !fits_whole(source, key) {
         match measure(source, Some(key), &command, 1, 1)? {
             Some(Measure { bytes, .. }) => {
@@ -210,7 +219,7 @@ fn measure(
 }
 
 /// Returns the id at which the next piece of a stream begins, if this one is full.
-pub fn next_id(piece: &Reply, full: u64) -> Option<String> {
+pub(crate) fn next_id(piece: &Reply, full: u64) -> Option<String> {
     let last = piece.at(full as usize - 1).at(0).bytes();
     let (time, number) = str::from_utf8(last).ok()?.split_once('-')?;
     let (number, carry) = number.parse::<u64>().ok()?.overflowing_add(1);

@@ -2,37 +2,40 @@
 
 use super::direction::Direction;
 use super::wire::Reply;
-use crate::output::print_line;
+use crate::cli::output::print_line;
 use std::collections::BTreeMap;
 
 /// How many keys are named for each reason, and how many bytes of each.
 const NAMES: usize = 20;
 const NAME_BYTES: usize = 100;
 
-pub const LONG_NAME: &str = "keys whose names have more than 64 KiB";
-pub const SPLIT: &str = "collections, because groups have split database 0, which has only strings";
-pub const CHANGED: &str = "keys that changed while they were read";
-pub const DELETED_ENTRY: &str = "pending entries that were deleted from their streams";
-pub const RELEASED_ENTRY: &str = "that XNACK has released these pending entries (they belong to \
+pub(crate) const LONG_NAME: &str = "keys whose names have more than 64 KiB";
+pub(crate) const SPLIT: &str =
+    "collections, because groups have split database 0, which has only strings";
+pub(crate) const CHANGED: &str = "keys that changed while they were read";
+pub(crate) const DELETED_ENTRY: &str = "pending entries that were deleted from their streams";
+pub(crate) const RELEASED_ENTRY: &str = "that XNACK has released these pending entries (they belong to \
     the consumer \"\", and can be claimed at once)";
-pub const PRODUCER_IDS: &str = "the ids by which XADD IDMP finds duplicates in these streams";
-pub const FIELD_TTLS: &str =
+pub(crate) const PRODUCER_IDS: &str =
+    "the ids by which XADD IDMP finds duplicates in these streams";
+pub(crate) const FIELD_TTLS: &str =
     "the TTLs of fields in these hashes (the fields are copied, and never expire)";
-pub const HIDDEN_FIELD_TTLS: &str = "any TTLs of fields in these hashes (the source refuses HPTTL)";
-pub const FORBIDDEN: &str = "keys that this user may not read";
-pub const CLOSES: &str = "keys at which the source closes the connection (raise its \
+pub(crate) const HIDDEN_FIELD_TTLS: &str =
+    "any TTLs of fields in these hashes (the source refuses HPTTL)";
+pub(crate) const FORBIDDEN: &str = "keys that this user may not read";
+pub(crate) const CLOSES: &str = "keys at which the source closes the connection (raise its \
     client-output-buffer-limit or maxmemory-clients)";
-pub const UNMEASURED: &str = "collections that may not fit into the source's free memory (allow \
+pub(crate) const UNMEASURED: &str = "collections that may not fit into the source's free memory (allow \
     EVAL_RO, which measures their elements, or raise maxmemory, or add --free-memory)";
 
 /// How many keys are under a heading, and the first of them.
 #[derive(Clone, Default)]
-pub struct Named {
+pub(crate) struct Named {
     count: usize,
     names: Vec<String>,
 }
 
-pub struct TransferReport {
+pub(crate) struct TransferReport {
     direction: Direction,
     /// The target's database of the next keys.
     pub database: u32,
@@ -47,7 +50,7 @@ pub struct TransferReport {
 }
 
 impl TransferReport {
-    pub fn new(direction: Direction) -> Self {
+    pub(crate) fn new(direction: Direction) -> Self {
         Self {
             direction,
             database: 0,
@@ -60,32 +63,32 @@ impl TransferReport {
     }
 
     /// Returns the heading of keys that aren't left out, but left over.
-    pub fn only_at_target(&self) -> String {
+    pub(crate) fn only_at_target(&self) -> String {
         let (target, name) = (self.direction.target(), self.direction.name());
         format!("only in {target}: keys that the source lacks (the {name} deletes none)")
     }
 
-    pub fn on_existing(&mut self, key: &[u8]) {
+    pub(crate) fn on_existing(&mut self, key: &[u8]) {
         let target = self.direction.target();
         self.leave_out(key, &format!("keys that {target} has already (--replace overwrites them)"));
     }
 
-    pub fn leave_out(&mut self, key: &[u8], why: &str) {
+    pub(crate) fn leave_out(&mut self, key: &[u8], why: &str) {
         self.left_out += 1;
         self.name(key, &format!("left out: {why}"));
     }
 
-    pub fn on_refused(&mut self, key: &[u8], reply: &Reply) {
+    pub(crate) fn on_refused(&mut self, key: &[u8], reply: &Reply) {
         let error = reply.error().unwrap_or_default();
         self.leave_out(key, &format!("keys that {} refuses ({error})", self.direction.target()));
     }
 
     /// Returns the keys under a heading.
-    pub fn under(&mut self, heading: &str) -> &mut Named {
+    pub(crate) fn under(&mut self, heading: &str) -> &mut Named {
         self.by_heading.entry(heading.into()).or_default()
     }
 
-    pub fn name(&mut self, key: &[u8], heading: &str) {
+    pub(crate) fn name(&mut self, key: &[u8], heading: &str) {
         let database = self.database;
         let Named { count, names } = self.under(heading);
         *count += 1;
@@ -99,15 +102,15 @@ impl TransferReport {
     }
 
     /// Counts a key that was sent to the target.
-    pub fn on_sent(&mut self, key: &[u8], is_stored: bool) {
+    pub(crate) fn on_sent(&mut self, key: &[u8], is_stored: bool) {
         if is_stored { self.copied += 1 } else { self.on_existing(key) }
     }
 
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.by_heading.values().all(|it| it.count == 0) && self.warnings.is_empty()
     }
 
-    pub fn print(&self) -> Result<(), String> {
+    pub(crate) fn print(&self) -> Result<(), String> {
         print_line!("keys copied: {}", self.copied)?;
         if self.vanished > 0 {
             print_line!("keys that expired or were deleted meanwhile: {}", self.vanished)?;
@@ -115,7 +118,7 @@ impl TransferReport {
         self.print_left_out()
     }
 
-    pub fn print_left_out(&self) -> Result<(), String> {
+    pub(crate) fn print_left_out(&self) -> Result<(), String> {
         for (heading, Named { count, names }) in self.by_heading.iter().filter(|it| it.1.count > 0)
         {
             print_line!("{heading}: {count}\n  {}", names.join("\n  "))?;

@@ -4,7 +4,7 @@ use super::key::Ttl;
 use super::source::Source;
 use super::target::Target;
 use super::wire::{Reply, command};
-use crate::output::{Progress, warn};
+use crate::cli::output::{Progress, warn};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 const TTL_SLACK: Duration = Duration::from_secs(1);
 
 /// How often a scan of a cluster starts, at most. A cursor is lost with its server.
-pub const SCANS: usize = 10;
+pub(crate) const SCANS: usize = 10;
 
 /// Stands for a name, which can have 64 KiB. With 128 bits, no two names have the same one.
 type Fingerprint = [u64; 2];
 
 #[derive(Default)]
-pub struct Seen(BTreeMap<Fingerprint, SeenKey>);
+pub(crate) struct Seen(BTreeMap<Fingerprint, SeenKey>);
 
 #[derive(Default)]
 struct SeenKey {
@@ -36,32 +36,36 @@ fn fingerprint(name: &[u8]) -> Fingerprint {
 }
 
 impl Seen {
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.0.len()
     }
 
     /// Returns whether a key is new. `SCAN` can return a key several times.
-    pub fn insert(&mut self, name: &[u8]) -> bool {
+    pub(crate) fn insert(&mut self, name: &[u8]) -> bool {
         let count = self.count();
         self.0.entry(fingerprint(name)).or_default();
         self.count() > count
     }
 
-    pub fn set_ttl(&mut self, name: &[u8], ttl: Ttl) {
+    pub(crate) fn set_ttl(&mut self, name: &[u8], ttl: Ttl) {
         let deadline = ttl.read_at.checked_add(Duration::from_millis(ttl.millis));
         self.0.insert(fingerprint(name), SeenKey { deadline, is_at_target: false });
     }
 
-    pub fn remove(&mut self, name: &[u8]) {
+    pub(crate) fn remove(&mut self, name: &[u8]) {
         self.0.remove(&fingerprint(name));
     }
 
-    pub fn append(&mut self, mut other: Self) {
+    pub(crate) fn append(&mut self, mut other: Self) {
         self.0.append(&mut other.0);
     }
 
     /// Reports the keys that only one side has, unless they may have expired.
-    pub fn compare(mut self, source: &mut Source, target: &mut Target) -> Result<(), String> {
+    pub(crate) fn compare(
+        mut self,
+        source: &mut Source,
+        target: &mut Target,
+    ) -> Result<(), String> {
         let mut progress = Progress::default();
         progress.show("comparing the keys of both sides");
         self.scan_target(source, target)?;

@@ -8,8 +8,8 @@ use super::link::Link;
 use super::memory::{Memory, SETTINGS};
 use super::tls;
 use super::wire::{Command, Reply, command, exchange, size};
-use crate::admin::retry;
-use crate::client::{Info, number};
+use crate::cli::admin::retry;
+use crate::cli::client::{Info, number};
 use kvraft_host::operator::client::Client;
 use kvraft_host::resp::ErrorReply;
 use kvraft_store::MAX_VALUE;
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The code of the error that stands for the reply to a command at which the source has closed the
 /// connection.
-pub const CUT_OFF: &str = "CUTOFF";
+pub(crate) const CUT_OFF: &str = "CUTOFF";
 
 /// What Redis needs for a command with a short reply, beside the bytes of its words.
 const COMMAND_BYTES: u64 = 128;
@@ -34,7 +34,7 @@ const HISTOGRAM_BYTES: u64 = 28 << 10;
 const AMPLE: u64 = 256 << 20;
 
 /// A command, and the largest size that its reply can have.
-pub struct Read {
+pub(crate) struct Read {
     pub command: Command,
     pub bytes: u64,
 }
@@ -45,7 +45,7 @@ enum Connection {
     Cluster(Link),
 }
 
-pub struct Source {
+pub(crate) struct Source {
     pub address: Address,
     connection: Connection,
     has_answered: bool,
@@ -61,11 +61,11 @@ pub struct Source {
 }
 
 impl Source {
-    pub fn connect(address: Address, free_memory: Option<u64>) -> Result<Self, String> {
+    pub(crate) fn connect(address: Address, free_memory: Option<u64>) -> Result<Self, String> {
         Self::new(open(&address)?, address, free_memory)
     }
 
-    pub fn of_cluster(mut link: Link, free_memory: Option<u64>) -> Result<Self, String> {
+    pub(crate) fn of_cluster(mut link: Link, free_memory: Option<u64>) -> Result<Self, String> {
         let address = link.find_server()?;
         Self::new(Connection::Cluster(link), address, free_memory)
     }
@@ -132,7 +132,7 @@ impl Source {
         }
     }
 
-    pub fn select(&mut self, database: u32) -> Result<Selected, String> {
+    pub(crate) fn select(&mut self, database: u32) -> Result<Selected, String> {
         // Some providers refuse `SELECT`.
         if self.address.database.unwrap_or(0) == database {
             return Ok(Selected::Done);
@@ -190,7 +190,7 @@ impl Source {
     }
 
     /// Sends a command whatever the free memory is. The reply may be an error.
-    pub fn ask(&mut self, command: Command) -> Result<Reply, String> {
+    pub(crate) fn ask(&mut self, command: Command) -> Result<Reply, String> {
         let commands = [command];
         // The first failure may have another cause, such as the timeout for idle clients.
         for _ in 0..2 {
@@ -203,12 +203,12 @@ impl Source {
     }
 
     /// Sends a command whose reply is known to fit. The reply may be an error.
-    pub fn read(&mut self, command: Command) -> Result<Reply, String> {
+    pub(crate) fn read(&mut self, command: Command) -> Result<Reply, String> {
         Ok(self.pipeline([command])?.remove(0))
     }
 
     /// Sends commands with short replies, which may be errors.
-    pub fn pipeline(
+    pub(crate) fn pipeline(
         &mut self,
         commands: impl IntoIterator<Item = Command>,
     ) -> Result<Vec<Reply>, String> {
@@ -216,7 +216,7 @@ impl Source {
     }
 
     /// Sends as many commands together as the free memory allows. The replies may be errors.
-    pub fn read_all(
+    pub(crate) fn read_all(
         &mut self,
         reads: impl IntoIterator<Item = Read>,
     ) -> Result<Vec<Reply>, String> {
@@ -261,7 +261,7 @@ impl Source {
     }
 
     /// Makes sure that [`memory`](Self::memory) is recent enough to plan a read.
-    pub fn refresh_memory(&mut self) -> Result<(), String> {
+    pub(crate) fn refresh_memory(&mut self) -> Result<(), String> {
         let is_recent = self.memory_read_at.elapsed() < Duration::from_secs(1);
         if is_recent && self.memory.max_reply() >= AMPLE { Ok(()) } else { self.read_memory() }
     }
@@ -299,13 +299,13 @@ impl Source {
     }
 
     /// Returns the source's present state.
-    pub fn counters(&mut self) -> Result<Counters, String> {
+    pub(crate) fn counters(&mut self) -> Result<Counters, String> {
         let info = self.ask(command!["INFO"])?.info();
         Ok(Counters { info, calls: self.ask(command!["INFO", "commandstats"])?.info() })
     }
 
     /// Returns the name that `INFO` has for the selected database.
-    pub fn database(&self) -> String {
+    pub(crate) fn database(&self) -> String {
         format!("db{}", self.address.database.unwrap_or(0))
     }
 
@@ -314,7 +314,7 @@ impl Source {
         self.failure(format_args!("{error}{advice}"))
     }
 
-    pub fn failure(&self, why: impl Display) -> String {
+    pub(crate) fn failure(&self, why: impl Display) -> String {
         let why = why.to_string();
         let advice = match why.split(' ').next() {
             _ if ErrorReply::parse(&why).is_some_and(ErrorReply::needs_login) => {

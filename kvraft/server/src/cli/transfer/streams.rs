@@ -10,7 +10,7 @@ use super::wire::{Command, Reply, command};
 const PENDING_BYTES: u64 = 128;
 
 impl Copier<'_> {
-    pub fn copy_stream(&mut self, key: &Key<'_>) -> Result<(), Stop> {
+    pub(crate) fn copy_stream(&mut self, key: &Key<'_>) -> Result<(), Stop> {
         let (temp_key, mut count, mut last) = (self.target.temp_key.clone(), 0, Vec::new());
         // Only this creates a stream that has never had an entry.
         self.target.step(command!["XGROUP", "CREATE", temp_key, "", "0", "MKSTREAM"])?;

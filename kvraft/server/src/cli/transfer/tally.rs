@@ -17,7 +17,7 @@ const PENDING_ENTRY: usize = 2 * ROW_OVERHEAD + 51;
 
 /// By how many bytes the data grows. Replaced keys can make it shrink.
 #[derive(Clone, Copy, Default)]
-pub struct Growth {
+pub(crate) struct Growth {
     now: i128,
     pub peak: u64,
 }
@@ -39,7 +39,7 @@ struct Counted {
 }
 
 #[derive(Default)]
-pub struct Tally {
+pub(crate) struct Tally {
     /// The number of each slot's group, which is 0 without groups.
     owners: BySlot<u32>,
     temp_key_bytes: usize,
@@ -51,17 +51,17 @@ pub struct Tally {
 }
 
 impl Tally {
-    pub fn new(owners: BySlot<u32>) -> Self {
+    pub(crate) fn new(owners: BySlot<u32>) -> Self {
         Self { owners, ..Self::default() }
     }
 
-    pub fn set(&mut self, name: &[u8], value: &[u8]) {
+    pub(crate) fn set(&mut self, name: &[u8], value: &[u8]) {
         let bytes = name.len() + value.len() + OVERHEAD;
         self.batch.push(Counted { name: name.into(), bytes, is_collection: false });
     }
 
     /// Counts a step that builds a collection.
-    pub fn step(&mut self, step: &Command) {
+    pub(crate) fn step(&mut self, step: &Command) {
         match step[0].as_slice() {
             b"DEL" => self.temp_key_bytes = 0,
             b"finish" => {
@@ -73,7 +73,7 @@ impl Tally {
     }
 
     /// Adds the latest keys to the sums. `replaced_at` is the cluster, if they replace its keys.
-    pub fn flush(
+    pub(crate) fn flush(
         &mut self,
         database: u32,
         is_split: bool,
@@ -94,7 +94,7 @@ impl Tally {
 }
 
 /// Returns whether a step makes its collection larger.
-pub fn adds_rows(step: &Command) -> bool {
+pub(crate) fn adds_rows(step: &Command) -> bool {
     size_of_rows(&step[0], &step[2..]) > 0
 }
 

@@ -18,7 +18,7 @@ use super::report::{DELETED_ENTRY, TransferReport};
 use super::tally::{Tally, adds_rows};
 use super::warnings::has_all_slots;
 use super::wire::{Command, Reply, command, size};
-use crate::client::{Info, has_groups, keys_by_database, number};
+use crate::cli::client::{Info, has_groups, keys_by_database, number};
 use kvraft_host::resp::ErrorReply;
 use kvraft_store::{DATABASES, MAX_KEY, MAX_VALUE};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ use std::mem;
 use std::rc::Rc;
 
 /// A batch is sent when it has this many bytes or words. Other clients wait while it runs.
-pub const BATCH_BYTES: usize = 1 << 20;
+pub(crate) const BATCH_BYTES: usize = 1 << 20;
 const BATCH_WORDS: usize = 2_000;
 
 /// A step with more bytes or words runs without the script, because Lua has lower limits than a
@@ -35,9 +35,9 @@ const SCRIPT_BYTES: usize = 2 * BATCH_BYTES;
 const SCRIPT_WORDS: usize = 7_000;
 
 /// A receipt has two bytes for each step of a batch, so it counts less than this.
-pub const RECEIPT_BYTES: u64 = 2 * BATCH_WORDS as u64;
+pub(crate) const RECEIPT_BYTES: u64 = 2 * BATCH_WORDS as u64;
 
-pub struct Target {
+pub(crate) struct Target {
     pub link: Link,
     /// Its answer to `INFO` before the copy.
     pub info: Info,
@@ -85,7 +85,7 @@ struct Step {
 }
 
 impl Target {
-    pub fn connect(mut link: Link, replace: bool) -> Result<Self, String> {
+    pub(crate) fn connect(mut link: Link, replace: bool) -> Result<Self, String> {
         let id = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
         // A server that has just started knows its groups only after a read.
         let count = link.ask(command!["DBSIZE"])?;
@@ -124,7 +124,7 @@ impl Target {
     }
 
     /// Returns whether groups have split a database.
-    pub fn splits(&self, database: u32) -> bool {
+    pub(crate) fn splits(&self, database: u32) -> bool {
         let is_whole = self.info.get("database_0").is_some_and(|it| it == "whole");
         database == 0 && has_groups(&self.info) && !is_whole
     }
@@ -135,7 +135,7 @@ impl Target {
     }
 
     /// Selects the database for the next keys, and finds out what it takes.
-    pub fn select(&mut self, database: u32) -> Result<Selected, String> {
+    pub(crate) fn select(&mut self, database: u32) -> Result<Selected, String> {
         let selected = self.link.select(database)?;
         if matches!(selected, Selected::Done) {
             self.is_split = self.splits(database);
@@ -152,7 +152,7 @@ impl Target {
 
     /// Returns the number of keys in each database that had some before the copy. With groups,
     /// they are counted now, because `INFO` has only those of one group.
-    pub fn sizes(&mut self) -> Result<BTreeMap<u32, u64>, String> {
+    pub(crate) fn sizes(&mut self) -> Result<BTreeMap<u32, u64>, String> {
         if !has_groups(&self.info) {
             return Ok(keys_by_database(&self.info));
         }
@@ -167,7 +167,12 @@ impl Target {
         Ok(sizes)
     }
 
-    pub fn set(&mut self, key: &[u8], value: &[u8], millis: Option<String>) -> Result<(), String> {
+    pub(crate) fn set(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        millis: Option<String>,
+    ) -> Result<(), String> {
         if let Some(tally) = &mut self.tally {
             tally.set(key, value);
             return Ok(());
@@ -179,7 +184,7 @@ impl Target {
     }
 
     /// Begins a collection. [`finish`](Self::finish) or [`discard`](Self::discard) ends it.
-    pub fn begin(&mut self, key: &[u8]) {
+    pub(crate) fn begin(&mut self, key: &[u8]) {
         self.key = key.into();
         if let Some(names) = &self.temp_key_names {
             self.temp_key = names.beside(key);
@@ -187,11 +192,11 @@ impl Target {
     }
 
     /// Adds a command for the temporary key.
-    pub fn step(&mut self, command: Command) -> Result<(), String> {
+    pub(crate) fn step(&mut self, command: Command) -> Result<(), String> {
         self.named_step(command, Vec::new())
     }
 
-    pub fn named_step(&mut self, command: Command, name: Vec<u8>) -> Result<(), String> {
+    pub(crate) fn named_step(&mut self, command: Command, name: Vec<u8>) -> Result<(), String> {
         let is_large = size(&command) > SCRIPT_BYTES || command.len() > SCRIPT_WORDS;
         if let Some(tally) = &mut self.tally {
             tally.step(&command);
@@ -209,11 +214,11 @@ impl Target {
     }
 
     /// Gives the temporary key its real name and its TTL.
-    pub fn finish(&mut self, millis: Option<String>) -> Result<(), String> {
+    pub(crate) fn finish(&mut self, millis: Option<String>) -> Result<(), String> {
         self.last_step(command!["finish", self.key, millis.unwrap_or_default()])
     }
 
-    pub fn discard(&mut self) -> Result<(), String> {
+    pub(crate) fn discard(&mut self) -> Result<(), String> {
         self.last_step(command!["DEL", self.temp_key])
     }
 
@@ -234,7 +239,7 @@ impl Target {
         Ok(&mut self.batch)
     }
 
-    pub fn flush(&mut self) -> Result<(), String> {
+    pub(crate) fn flush(&mut self) -> Result<(), String> {
         if let Some(tally) = &mut self.tally {
             let replaced_at = self.replace.then_some(&mut self.link);
             return tally.flush(self.report.database, self.is_split, replaced_at);
@@ -394,7 +399,7 @@ impl Target {
     }
 
     /// Deletes the receipt, after the last batch of a database.
-    pub fn delete_receipt(&mut self) -> Result<(), String> {
+    pub(crate) fn delete_receipt(&mut self) -> Result<(), String> {
         if let Some(receipt) = &self.receipt
             && self.batches > 0
         {
@@ -404,7 +409,7 @@ impl Target {
         Ok(())
     }
 
-    pub fn run_once(&mut self, command: &Command) -> Result<Reply, String> {
+    pub(crate) fn run_once(&mut self, command: &Command) -> Result<Reply, String> {
         self.number += 1;
         if self.link.direction == Direction::Export {
             return Ok(self.link.repeat(std::slice::from_ref(command))?.remove(0));
@@ -425,7 +430,7 @@ impl Target {
     }
 
     /// Returns a line for the report if Redis has evicted keys to make room for the copy.
-    pub fn evictions(&mut self) -> Result<Option<String>, String> {
+    pub(crate) fn evictions(&mut self) -> Result<Option<String>, String> {
         if self.link.direction == Direction::Import {
             return Ok(None);
         }
@@ -439,7 +444,7 @@ impl Target {
     }
 
     /// Tries to delete the temporary keys that a failure may have left.
-    pub fn close(mut self) -> TransferReport {
+    pub(crate) fn close(mut self) -> TransferReport {
         if self.number > 0 {
             let mut delete = command!["DEL", self.temp_key];
             delete.extend(self.receipt.take().map(String::into_bytes));
@@ -481,7 +486,7 @@ fn check_kind(link: &mut Link, info: &Info) -> Result<(), String> {
 }
 
 /// Reads the answer to `CONFIG GET proto-max-bulk-len`.
-pub fn max_value(reply: &Reply) -> Option<usize> {
+pub(crate) fn max_value(reply: &Reply) -> Option<usize> {
     let told = reply.at(1).number().and_then(|it| usize::try_from(it).ok());
     told.filter(|it| (MAX_KEY..=MAX_BULK).contains(it))
 }

@@ -12,14 +12,14 @@ use std::time::Duration;
 /// A Redis without TLS doesn't answer a handshake at all.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub const NEEDS_TUNNEL: &str =
+pub(crate) const NEEDS_TUNNEL: &str =
     ". If it demands a client certificate, connect through a tunnel such as stunnel";
 const NAME_AUTHORITY: &str =
     "Set the variable SSL_CERT_FILE to a PEM file with the source's authority";
 
 /// Connects with TLS. Fails unless a trusted authority has signed a certificate for the server's
 /// host.
-pub fn connect(server: &str, timeout: Duration) -> io::Result<Client> {
+pub(crate) fn connect(server: &str, timeout: Duration) -> io::Result<Client> {
     let host = server.rsplit_once(':').map_or(server, |it| it.0).trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_string()).map_err(io::Error::other)?;
     let config = config().map_err(io::Error::other)?;
@@ -53,7 +53,7 @@ fn config() -> Result<ClientConfig, String> {
 
 /// Returns whether the source has ended the connection for lack of a client certificate. With TLS
 /// 1.3, that shows only after the handshake.
-pub fn demands_certificate(error: &io::Error) -> bool {
+pub(crate) fn demands_certificate(error: &io::Error) -> bool {
     let error = error.get_ref().and_then(|it| it.downcast_ref());
     matches!(error, Some(Error::AlertReceived(AlertDescription::CertificateRequired)))
 }

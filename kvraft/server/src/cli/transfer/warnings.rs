@@ -3,12 +3,12 @@
 use super::changes::{Counters, Writes};
 use super::source::Source;
 use super::wire::command;
-use crate::client::{Info, number, part};
+use crate::cli::client::{Info, number, part};
 
 const IMPORT_AGAIN: &str = "Stop its clients, and import again into an empty cluster.";
 
 /// Returns the lines for the report, after these databases were copied.
-pub fn collect(source: &mut Source, databases: &[u32]) -> Result<Vec<String>, String> {
+pub(crate) fn collect(source: &mut Source, databases: &[u32]) -> Result<Vec<String>, String> {
     let after = source.counters()?;
     if source.address.is_cluster() {
         return Ok(Vec::from_iter(writes_to_cluster(&source.before.info, &after.info)));
@@ -48,7 +48,7 @@ fn left_out(source: &mut Source, info: &Info) -> Result<Vec<String>, String> {
 
 /// Returns whether a node, or the master that it replicates, has all slots. Each line of
 /// `CLUSTER NODES` begins with an id, an address, flags and the master, and ends with the slots.
-pub fn has_all_slots(nodes: &str) -> bool {
+pub(crate) fn has_all_slots(nodes: &str) -> bool {
     let Some(own) = nodes.lines().find(|it| it.contains(" myself,")) else { return false };
     let master = own.split(' ').nth(3).unwrap_or("-");
     let mut owners = nodes.lines().filter(|it| *it == own || it.starts_with(master));
@@ -120,7 +120,7 @@ fn only_the_owner_of_all_slots_and_its_replicas_have_all_keys() {
 
 #[test]
 fn a_move_is_not_reported_as_writes() {
-    let info = |text: &str| crate::client::parse_info(text.as_bytes());
+    let info = |text: &str| crate::cli::client::parse_info(text.as_bytes());
     let after = info("master_repl_offset:9\nplan_version:2");
     for (before, expected) in [
         ("master_repl_offset:1\nplan_version:1", "moved data"),

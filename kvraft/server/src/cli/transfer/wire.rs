@@ -1,6 +1,6 @@
 //! Pipelines of commands with any bytes, and their nested replies.
 
-use crate::client::{Info, parse_info};
+use crate::cli::client::{Info, parse_info};
 use kvraft_host::operator::client::{CLOSED, Client};
 use kvraft_host::resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, WriterExt, read_reply};
 use std::io::{self, BufRead, ErrorKind, Write};
@@ -10,7 +10,7 @@ const MAX_DEPTH: usize = 8;
 
 const MAX_LINE: u64 = 1 << 20;
 
-pub type Command = Vec<Vec<u8>>;
+pub(crate) type Command = Vec<Vec<u8>>;
 
 /// Makes a [`Command`] from texts and bytes.
 macro_rules! command {
@@ -19,7 +19,7 @@ macro_rules! command {
 pub(super) use command;
 
 #[derive(PartialEq)]
-pub enum Reply {
+pub(crate) enum Reply {
     Null,
     /// A status, a number or a value. A value that is too long for the store is cut, and stays too
     /// long.
@@ -29,61 +29,61 @@ pub enum Reply {
 }
 
 impl Reply {
-    pub fn bytes(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &[u8] {
         if let Self::Bytes(bytes) = self { bytes } else { &[] }
     }
 
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(self.bytes()).into()
     }
 
     /// Returns about how many bytes the server has sent for it.
-    pub fn size(&self) -> u64 {
+    pub(crate) fn size(&self) -> u64 {
         16 + self.bytes().len() as u64 + self.items().iter().map(Self::size).sum::<u64>()
     }
 
     /// Returns a number unless it is negative.
-    pub fn number(&self) -> Option<u64> {
+    pub(crate) fn number(&self) -> Option<u64> {
         str::from_utf8(self.bytes()).ok()?.parse().ok()
     }
 
-    pub fn items(&self) -> &[Self] {
+    pub(crate) fn items(&self) -> &[Self] {
         if let Self::Array(items) = self { items } else { &[] }
     }
 
-    pub fn at(&self, index: usize) -> &Self {
+    pub(crate) fn at(&self, index: usize) -> &Self {
         self.items().get(index).unwrap_or(&Self::Null)
     }
 
     /// Returns the value after a name, in an array of names and values.
-    pub fn field(&self, name: &str) -> &Self {
+    pub(crate) fn field(&self, name: &str) -> &Self {
         let pair = self.items().chunks_exact(2).find(|it| it[0].bytes() == name.as_bytes());
         pair.map_or(&Self::Null, |it| &it[1])
     }
 
-    pub fn error(&self) -> Option<&str> {
+    pub(crate) fn error(&self) -> Option<&str> {
         if let Self::Error(error) = self { Some(error) } else { None }
     }
 
     /// Returns the error if it is one that clients act on.
-    pub fn known_error(&self) -> Option<ErrorReply> {
+    pub(crate) fn known_error(&self) -> Option<ErrorReply> {
         ErrorReply::parse(self.error()?)
     }
 
-    pub fn needs_login(&self) -> bool {
+    pub(crate) fn needs_login(&self) -> bool {
         self.known_error().is_some_and(ErrorReply::needs_login)
     }
 
-    pub fn is_denied(&self) -> bool {
+    pub(crate) fn is_denied(&self) -> bool {
         self.known_error().is_some_and(ErrorReply::is_denied)
     }
 
     /// Returns the code of an error, which is its first word.
-    pub fn code(&self) -> Option<&str> {
+    pub(crate) fn code(&self) -> Option<&str> {
         self.error()?.split(' ').next()
     }
 
-    pub fn info(&self) -> Info {
+    pub(crate) fn info(&self) -> Info {
         parse_info(self.bytes())
     }
 }
@@ -108,12 +108,12 @@ impl AsRef<[u8]> for Reply {
 }
 
 /// Returns how many bytes some words have.
-pub fn size(words: &[impl AsRef<[u8]>]) -> usize {
+pub(crate) fn size(words: &[impl AsRef<[u8]>]) -> usize {
     words.iter().map(|it| it.as_ref().len()).sum()
 }
 
 /// Sends commands together, and returns a reply for each. Cuts values after `max_value + 1` bytes.
-pub fn exchange(
+pub(crate) fn exchange(
     client: &mut Client,
     commands: &[Command],
     max_value: usize,

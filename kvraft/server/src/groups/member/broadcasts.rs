@@ -23,20 +23,20 @@ struct Unanswered {
 }
 
 #[derive(Default)]
-pub struct Broadcasts {
+pub(crate) struct Broadcasts {
     unanswered: Vec<Unanswered>,
     /// Each answer follows the id of its question.
     pub answers: Vec<(u64, Envelope)>,
 }
 
 impl Broadcasts {
-    pub fn add(&mut self, now: Instant, address: String, request: Request) {
+    pub(crate) fn add(&mut self, now: Instant, address: String, request: Request) {
         let until = now + MAX_AGE;
         self.unanswered.push(Unanswered { address, request, send_at: Some(now), until });
     }
 
     /// Takes the reply to a question. Returns false for any other reply.
-    pub fn on_reply(&mut self, now: Instant, from: &str, reply: &Reply) -> bool {
+    pub(crate) fn on_reply(&mut self, now: Instant, from: &str, reply: &Reply) -> bool {
         let is_asked = |it: &Unanswered| it.request.id == reply.id && it.address == from;
         let Some(at) = self.unanswered.iter().position(is_asked) else { return false };
         // The server is overloaded, or still loads its data. It may have clients nevertheless.
@@ -51,7 +51,7 @@ impl Broadcasts {
         true
     }
 
-    pub fn on_failed_link(&mut self, now: Instant, address: &str) {
+    pub(crate) fn on_failed_link(&mut self, now: Instant, address: &str) {
         for question in self.unanswered.iter_mut().filter(|it| it.address == address) {
             question.send_at.get_or_insert(now + PAUSE);
         }
@@ -59,7 +59,7 @@ impl Broadcasts {
 
     /// Sends the questions that are due, and forgets old questions.
     #[inline]
-    pub fn advance(&mut self, now: Instant, outgoing: &mut Outgoing) {
+    pub(crate) fn advance(&mut self, now: Instant, outgoing: &mut Outgoing) {
         self.unanswered.retain_mut(|it| {
             if it.send_at.take_if(|at| *at <= now).is_some() {
                 outgoing.add(now, it.address.clone(), &it.request);
@@ -68,7 +68,7 @@ impl Broadcasts {
         });
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.unanswered.iter().filter_map(|it| it.send_at).min()
     }
 }

@@ -21,7 +21,7 @@ const MAX_QUEUED: usize = 10_000;
 const MAX_QUEUED_BYTES: usize = 8 << 20;
 
 #[derive(Default)]
-pub struct Incoming {
+pub(crate) struct Incoming {
     pub client: usize,
     pub input: Frames,
     /// How much this link adds to the input of all clients.
@@ -40,27 +40,27 @@ pub struct Incoming {
 }
 
 impl Incoming {
-    pub fn new(client: usize, users_version: u64, output: Vec<u8>) -> Self {
+    pub(crate) fn new(client: usize, users_version: u64, output: Vec<u8>) -> Self {
         Self { client, users_version, output, ..Self::default() }
     }
 
-    pub fn close(&mut self, why: &str) {
+    pub(crate) fn close(&mut self, why: &str) {
         log::warn!(target: LOG, "closed a link from another group: {why}");
         self.is_closing = true;
         self.input = Frames::default();
         self.queue.clear();
     }
 
-    pub fn wants_input(&self) -> bool {
+    pub(crate) fn wants_input(&self) -> bool {
         self.queue.len() < MAX_QUEUED && self.queued_bytes < MAX_QUEUED_BYTES
     }
 
-    pub fn has_queued(&self) -> bool {
+    pub(crate) fn has_queued(&self) -> bool {
         !self.queue.is_empty()
     }
 
     /// Queues the requests that have arrived. Returns the ids of those that are withdrawn.
-    pub fn read(&mut self, max_frame: usize) -> Vec<u64> {
+    pub(crate) fn read(&mut self, max_frame: usize) -> Vec<u64> {
         let mut withdrawn = Vec::new();
         while !self.is_closing {
             let unread = self.input.unread();
@@ -82,7 +82,7 @@ impl Incoming {
     }
 
     /// Removes a request that hasn't started. Returns whether there was one with this id.
-    pub fn remove(&mut self, id: u64) -> bool {
+    pub(crate) fn remove(&mut self, id: u64) -> bool {
         let at = self.queue.iter().position(|(request, _)| request.id == id);
         let Some((_, bytes)) = at.and_then(|at| self.queue.remove(at)) else { return false };
         self.queued_bytes -= bytes;
@@ -90,7 +90,7 @@ impl Incoming {
     }
 
     /// Returns the next request, unless it must wait for those under way.
-    pub fn next_request(&mut self) -> Option<Request> {
+    pub(crate) fn next_request(&mut self) -> Option<Request> {
         if self.long.iter().map(|(_, weight)| weight).sum::<usize>() >= MAX_LONG {
             return None;
         }
@@ -107,7 +107,7 @@ impl Incoming {
         Some(request)
     }
 
-    pub fn on_answered(&mut self, id: u64) {
+    pub(crate) fn on_answered(&mut self, id: u64) {
         if let Some(at) = self.long.iter().position(|(of, _)| *of == id) {
             self.long.swap_remove(at);
         }

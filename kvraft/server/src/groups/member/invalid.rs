@@ -25,13 +25,13 @@ fn error_for(why: Invalid) -> &'static str {
 }
 
 /// Returns the reason in words for the operator.
-pub fn explain(why: Invalid) -> &'static str {
+pub(crate) fn explain(why: Invalid) -> &'static str {
     &error_for(why)[CODE.len()..]
 }
 
 impl Groups {
     /// Keeps the marker in this data directory, and heeds one that is there.
-    pub fn use_data_directory(&mut self, directory: &Path) {
+    pub(crate) fn use_data_directory(&mut self, directory: &Path) {
         let marker = directory.join(TAKEN_FOR_GROUP_FILE);
         if marker.exists() {
             self.member.set_taken_for_group();

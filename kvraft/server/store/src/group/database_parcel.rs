@@ -5,7 +5,7 @@ use crate::values::Change;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// A part of a database on its way to another group. Added in version 0.5.0.
+/// A part of a database on its way to another group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DatabaseParcel {
     pub(super) from: GroupId,

@@ -12,7 +12,7 @@ use std::ops::Range;
 
 impl Store {
     /// Returns whether all keys of a database are in one group, so that it can have collections.
-    /// Only database 0 can be split. Added in version 0.5.0.
+    /// Only database 0 can be split.
     #[inline]
     pub fn is_whole(&self, database: u8) -> bool {
         match self.membership() {
@@ -22,8 +22,7 @@ impl Store {
     }
 
     /// Returns whether this replica's group serves a database, or its own share of a split one.
-    /// Otherwise the replica has nothing of it, or a copy that must not be read. Added in version
-    /// 0.5.0.
+    /// Otherwise the replica has nothing of it, or a copy that must not be read.
     #[inline]
     pub fn serves(&self, database: u8) -> bool {
         self.databases.is_served(database)

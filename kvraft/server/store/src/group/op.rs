@@ -94,12 +94,12 @@ pub enum GroupOp {
         era: u64,
     },
     /// Stores a part of a database that another group copies. Responds as
-    /// [`Take`](GroupOp::Take) does. Added in version 0.5.0.
+    /// [`Take`](GroupOp::Take) does.
     Receive(DatabaseParcel),
     /// Does a [`Found`](GroupOp::Found), an [`Enter`](GroupOp::Enter) or a
     /// [`Ready`](GroupOp::Ready) for a store whose [layout](super::Layout) has databases. Earlier
     /// versions can't decode it, so their clusters get no slots. Also does the
-    /// [`Give`](GroupOp::Give) of a database that is copied. Added in version 0.5.0.
+    /// [`Give`](GroupOp::Give) of a database that is copied.
     WithDatabases(Box<GroupOp>),
 }
 

@@ -14,8 +14,7 @@ const MARK: u64 = u64::MAX << 32;
 const SPLIT: u64 = 0x0500_5b17 << 32;
 const WHOLE: u64 = 0x0500_a11e << 32;
 
-/// What the databases of a store with groups are. The first join decides that for good. Added in
-/// version 0.5.0.
+/// What the databases of a store with groups are. The first join decides that for good.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Layout {
@@ -156,7 +155,7 @@ impl Plan {
         plan
     }
 
-    /// Sets the layout of a [new](Self::new) store. Added in version 0.5.0.
+    /// Sets the layout of a [new](Self::new) store.
     #[must_use]
     pub fn with_layout(mut self, layout: Layout) -> Self {
         match layout {
@@ -167,7 +166,7 @@ impl Plan {
         self
     }
 
-    /// Returns the layout of the store. Added in version 0.5.0.
+    /// Returns the layout of the store.
     #[inline]
     pub fn layout(&self) -> Layout {
         match self.store & MARK {
@@ -182,8 +181,7 @@ impl Plan {
         (!self.has_independent_databases).then_some(self.layout().first_whole_database())
     }
 
-    /// Returns a `Found`, an `Enter` or a `Ready` in the form for the store's layout. Added in
-    /// version 0.5.0.
+    /// Returns a `Found`, an `Enter` or a `Ready` in the form for the store's layout.
     pub fn guard(&self, op: GroupOp) -> GroupOp {
         if self.layout() == Layout::Strings { op } else { GroupOp::WithDatabases(Box::new(op)) }
     }

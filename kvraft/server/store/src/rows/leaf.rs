@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// Only a leaf with a single row has more bytes of rows and offsets than this.
-pub const MAX_LEAF: usize = (1 << 10) - COUNTERS - OFFSET;
+pub(crate) const MAX_LEAF: usize = (1 << 10) - COUNTERS - OFFSET;
 
 /// What an `Arc` adds to its allocation.
 const COUNTERS: usize = 16;
@@ -15,7 +15,7 @@ const COUNTERS: usize = 16;
 const CACHE_LINE: usize = 64;
 
 /// The length of an offset.
-pub const OFFSET: usize = 2;
+pub(crate) const OFFSET: usize = 2;
 
 /// One or more rows. All numbers have two bytes, and offsets count from the start of the leaf:
 ///

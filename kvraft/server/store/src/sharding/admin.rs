@@ -58,23 +58,23 @@ pub trait Transport {
     /// Returns how many requests of clients a server has answered, or `None` if that isn't known.
     ///
     /// With this method, [`elapsed`](Self::elapsed) and [`sleep`](Self::sleep), the first join
-    /// pauses for clients while it indexes the keys. Added in version 0.7.0.
+    /// pauses for clients while it indexes the keys.
     fn answered_requests(&mut self, _server: &str) -> Option<u64> {
         None
     }
 
     /// Returns a server's limit in bytes for each database that has one. No database is moved to a
-    /// group whose limit it would exceed. Added in version 0.7.0.
+    /// group whose limit it would exceed.
     fn database_limits(&mut self, _server: &str) -> BTreeMap<u8, u64> {
         BTreeMap::new()
     }
 
-    /// Returns the time since any fixed moment. Added in version 0.7.0.
+    /// Returns the time since any fixed moment.
     fn elapsed(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Blocks for some time, at most a second. Added in version 0.7.0.
+    /// Blocks for some time, at most a second.
     fn sleep(&mut self, _time: Duration) {}
 }
 
@@ -103,7 +103,7 @@ pub struct Admin<T> {
     pub transport: T,
     /// The [speed](Plan::speed) for the plans that it makes. `None` keeps the present one.
     pub speed: Option<u64>,
-    /// The layout of a store that gets its first groups by a join. Added in version 0.5.0.
+    /// The layout of a store that gets its first groups by a join.
     pub layout: Layout,
     /// Replaces [`Plan::has_independent_databases`] at a join.
     pub has_independent_databases: Option<bool>,

@@ -67,7 +67,7 @@ pub(super) struct Health {
 }
 
 impl Health {
-    pub fn on_addressed(&mut self, now: Instant) {
+    pub(crate) fn on_addressed(&mut self, now: Instant) {
         let lasting = self.addressed.filter(|(_, last)| now < *last + ADDRESSED_LIFETIME);
         let first = lasting.map_or(now, |(first, _)| first);
         self.addressed = Some((first, now));
@@ -76,7 +76,12 @@ impl Health {
 
     /// Returns why this server's replica is wrong. `own` is what that knows of the groups.
     #[inline]
-    pub fn invalid(&self, now: Instant, own: Option<&Membership>, view: &View) -> Option<Invalid> {
+    pub(crate) fn invalid(
+        &self,
+        now: Instant,
+        own: Option<&Membership>,
+        view: &View,
+    ) -> Option<Invalid> {
         match own {
             Some(own) => is_given_up(own, view).then_some(Invalid::GivenUp),
             None if self.is_taken_for_group => Some(Invalid::TakenForGroup),
@@ -87,12 +92,12 @@ impl Health {
         }
     }
 
-    pub fn on_reached(&mut self, now: Instant) {
+    pub(crate) fn on_reached(&mut self, now: Instant) {
         self.reached_at = Some(now);
     }
 
     /// Returns a question to one of the `others` in this group, if one is due.
-    pub fn ask<'a>(
+    pub(crate) fn ask<'a>(
         &mut self,
         now: Instant,
         view: &View,
@@ -109,7 +114,12 @@ impl Health {
         Some((server.clone(), Request { id: SECOND_OPINION, to: None, ask: Ask::Probe(group) }))
     }
 
-    pub fn condition(&self, now: Instant, view: &View, detector: &FailureDetector) -> Condition {
+    pub(crate) fn condition(
+        &self,
+        now: Instant,
+        view: &View,
+        detector: &FailureDetector,
+    ) -> Condition {
         let is_reached = self.reached_at.is_some_and(|at| now < at + OPINION_LIFETIME);
         Condition {
             silent: detector.groups().collect(),

@@ -55,14 +55,18 @@ pub(super) enum Trouble {
 
 impl Contacts {
     /// Returns the server to ask.
-    pub fn server<'a>(&self, group: &'a Group) -> Option<&'a String> {
+    pub(crate) fn server<'a>(&self, group: &'a Group) -> Option<&'a String> {
         let place = self.groups.get(&group.id).map_or(0, |it| it.server);
         group.servers.get(place.checked_rem(group.servers.len())?)
     }
 
     /// Returns the server to ask for a survey. That is the next one if the last request has no
     /// reply.
-    pub fn server_for_survey<'a>(&mut self, now: Instant, group: &'a Group) -> Option<&'a String> {
+    pub(crate) fn server_for_survey<'a>(
+        &mut self,
+        now: Instant,
+        group: &'a Group,
+    ) -> Option<&'a String> {
         let is_asked = self.groups.get(&group.id).is_some_and(|it| it.is_asked);
         if is_asked && !self.server(group).is_some_and(|it| self.is_busy(now, it)) {
             self.turn_to_next(group);
@@ -72,7 +76,7 @@ impl Contacts {
     }
 
     /// Iterates over the servers of a group that haven't replied since their last trouble.
-    pub fn troubled<'a>(&self, group: &'a Group) -> impl Iterator<Item = &'a String> {
+    pub(crate) fn troubled<'a>(&self, group: &'a Group) -> impl Iterator<Item = &'a String> {
         group.servers.iter().filter(|it| self.has_trouble(it))
     }
 
@@ -81,11 +85,11 @@ impl Contacts {
     }
 
     /// Returns whether the link to a server has made progress lately.
-    pub fn is_busy(&self, now: Instant, address: &str) -> bool {
+    pub(crate) fn is_busy(&self, now: Instant, address: &str) -> bool {
         self.links.get(address).and_then(|it| it.progress_at).is_some_and(|at| now < at + BUSY_TIME)
     }
 
-    pub fn on_progress(&mut self, now: Instant, address: &str) {
+    pub(crate) fn on_progress(&mut self, now: Instant, address: &str) {
         let was_busy = self.is_busy(now, address);
         let link = self.link(address);
         link.progress_at = Some(now);
@@ -95,24 +99,24 @@ impl Contacts {
     }
 
     /// Returns whether one long message has occupied the link to a server for a while.
-    pub fn is_occupied(&self, now: Instant, address: &str) -> bool {
+    pub(crate) fn is_occupied(&self, now: Instant, address: &str) -> bool {
         let began = self.links.get(address).and_then(|it| it.transfer_began);
         self.is_busy(now, address) && began.is_some_and(|at| now >= at + BUSY_TIME)
     }
 
-    pub fn on_long_work(&mut self, now: Instant, group: GroupId) {
+    pub(crate) fn on_long_work(&mut self, now: Instant, group: GroupId) {
         self.groups.entry(group).or_default().busy_at = Some(now);
     }
 
     /// Iterates over the groups that do long work.
-    pub fn busy_groups(&self, now: Instant) -> impl Iterator<Item = GroupId> {
+    pub(crate) fn busy_groups(&self, now: Instant) -> impl Iterator<Item = GroupId> {
         let is_busy =
             move |contact: &Contact| contact.busy_at.is_some_and(|at| now < at + WORK_TIME);
         self.groups.iter().filter(move |(_, contact)| is_busy(contact)).map(|(id, _)| *id)
     }
 
     /// Notes that the leader of a group has served a read, so that it could have replied.
-    pub fn on_served(&mut self, now: Instant, group: &Group) {
+    pub(crate) fn on_served(&mut self, now: Instant, group: &Group) {
         for address in &group.servers {
             if self.has_trouble(address) {
                 self.link(address).bypassed_at.get_or_insert(now);
@@ -121,7 +125,7 @@ impl Contacts {
     }
 
     /// Returns whether long work can't be the reason for the silence of a server.
-    pub fn is_bypassed(&self, now: Instant, address: &str) -> bool {
+    pub(crate) fn is_bypassed(&self, now: Instant, address: &str) -> bool {
         self.links
             .get(address)
             .and_then(|it| it.bypassed_at)
@@ -129,7 +133,7 @@ impl Contacts {
     }
 
     /// Turns away from a server of a group, until it replies again.
-    pub fn on_trouble(&mut self, group: &Group, address: &str, trouble: Trouble) {
+    pub(crate) fn on_trouble(&mut self, group: &Group, address: &str, trouble: Trouble) {
         let link = self.link(address);
         (link.trouble, link.progress_at) = (link.trouble.max(Some(trouble)), None);
         self.avoid(group, address);
@@ -137,7 +141,7 @@ impl Contacts {
 
     /// Learns from a reply. `leader` is the place of the leader, or `None` if the server is of no
     /// use now.
-    pub fn on_reply(&mut self, group: &Group, from: &str, leader: Option<u16>) {
+    pub(crate) fn on_reply(&mut self, group: &Group, from: &str, leader: Option<u16>) {
         if let Some(link) = self.links.get_mut(from) {
             link.bypassed_at = None;
             link.transfer_began = None;

@@ -26,19 +26,19 @@ pub(super) struct Delivered {
 }
 
 impl Delivered {
-    pub fn add(&mut self, now: Instant, group: GroupId, client: ClientId, seq: Seq) {
+    pub(crate) fn add(&mut self, now: Instant, group: GroupId, client: ClientId, seq: Seq) {
         let latest = self.due.map_or(now + MAX_WAIT, |(_, latest)| latest);
         self.due = Some((now + QUIET, latest));
         self.results.insert((group, client), seq);
     }
 
     #[inline]
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.due.map(|(quiet, latest)| quiet.min(latest))
     }
 
     /// Returns the results to forget now. Call this at the wake-up.
-    pub fn take(&mut self, now: Instant) -> Vec<((GroupId, ClientId), Seq)> {
+    pub(crate) fn take(&mut self, now: Instant) -> Vec<((GroupId, ClientId), Seq)> {
         self.due = (self.results.len() > MAX_FORGOTTEN).then_some((now + QUIET, now + MAX_WAIT));
         std::iter::from_fn(|| self.results.pop_first()).take(MAX_FORGOTTEN).collect()
     }

@@ -67,7 +67,7 @@ pub(super) enum Outcome {
 impl Outcome {
     /// Decodes an answer. Returns `None` if it comes from another group, or isn't about an
     /// operation.
-    pub fn of(answer: Answer) -> Option<Self> {
+    pub(crate) fn of(answer: Answer) -> Option<Self> {
         match answer {
             Answer::Done(response) => Some(Self::Done(response)),
             Answer::Refused(it) => Some(Refusal::of(&it).map_or(Self::Full(it), Self::Refused)),

@@ -28,12 +28,12 @@ struct Check {
 
 impl FailureDetector {
     /// Iterates over the silent groups.
-    pub fn groups(&self) -> impl Iterator<Item = GroupId> {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = GroupId> {
         self.checks.iter().filter(|(_, check)| check.is_silent).map(|(group, _)| *group)
     }
 
     /// Begins the checks that are due.
-    pub fn advance(&mut self, now: Instant, view: &mut View, rpcs: &mut Rpcs) {
+    pub(crate) fn advance(&mut self, now: Instant, view: &mut View, rpcs: &mut Rpcs) {
         let version = view.plan.as_ref().map_or(0, |plan| plan.version);
         // A group may have left, or have got its addresses.
         if std::mem::replace(&mut self.version, version) != version {
@@ -63,14 +63,14 @@ impl FailureDetector {
     }
 
     /// Notes that a group has answered an operation.
-    pub fn on_answer(&mut self, group: GroupId, rpcs: &mut Rpcs) {
+    pub(crate) fn on_answer(&mut self, group: GroupId, rpcs: &mut Rpcs) {
         if let Some(check) = self.checks.remove(&group) {
             rpcs.cancel(check.rpc);
         }
     }
 
     /// Takes the outcome of the check with this id.
-    pub fn on_outcome<M>(
+    pub(crate) fn on_outcome<M>(
         &mut self,
         cx: &mut Context<'_, M>,
         id: u64,

@@ -39,8 +39,10 @@ pub enum Ask {
     Probe(GroupId),
     /// Tell how much the replica has, and how much it can take. Version 0.3.0 closes the link
     /// instead.
-    #[doc(hidden)]
-    Sizes { with_slots: bool },
+    Sizes {
+        /// Whether the answer has the size of each slot.
+        with_slots: bool,
+    },
 }
 
 /// A reply to a [`Request`].
@@ -75,10 +77,8 @@ pub enum Answer {
     /// The server knows of no group. Its cluster is on its own, or it is still loading its data.
     NoGroup,
     /// The sizes of the server's replica.
-    #[doc(hidden)]
     Sizes(Box<Sizes>),
-    /// The answer to an operation in a whole database comes later: the leader does long work. Added
-    /// in version 0.5.0.
+    /// The answer to an operation in a whole database comes later: the leader does long work.
     Busy,
 }
 

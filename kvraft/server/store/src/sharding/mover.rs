@@ -117,7 +117,7 @@ impl Work {
 }
 
 impl Mover {
-    pub fn new(random: u64) -> Self {
+    pub(crate) fn new(random: u64) -> Self {
         Self {
             parcel_bytes: PARCEL_BYTES,
             last_id: random,
@@ -144,19 +144,23 @@ impl Mover {
     }
 
     /// Returns how many databases this server copies to other groups.
-    pub fn copies(&self) -> usize {
+    pub(crate) fn copies(&self) -> usize {
         self.lanes.values().filter(|lane| lane.transfer.is_some()).count()
     }
 
     /// Notes the load after a step. `at_gateway` is the number of operations under way there: a
     /// leader without followers answers reads before they wait at its Raft.
-    pub fn on_waiting<R: Extensions>(&mut self, gateway: &Gateway<Store, R>, at_gateway: usize) {
+    pub(crate) fn on_waiting<R: Extensions>(
+        &mut self,
+        gateway: &Gateway<Store, R>,
+        at_gateway: usize,
+    ) {
         if self.look_at.is_some() {
             self.requests.on_step(gateway.server().waiting().max(at_gateway));
         }
     }
 
-    pub fn on_outcome<M>(&mut self, cx: &mut Context<'_, M>, to: GroupId, outcome: Outcome) {
+    pub(crate) fn on_outcome<M>(&mut self, cx: &mut Context<'_, M>, to: GroupId, outcome: Outcome) {
         let Some(lane) = self.lanes.get_mut(&to) else { return };
         self.look_at = Some(cx.now);
         lane.is_busy = false;
@@ -180,7 +184,7 @@ impl Mover {
     }
 
     /// Starts the next operation of each lane that is free.
-    pub fn advance<M, R: Extensions>(
+    pub(crate) fn advance<M, R: Extensions>(
         &mut self,
         cx: &mut Context<'_, M>,
         gateway: &mut Gateway<Store, R>,
@@ -355,7 +359,7 @@ impl Mover {
         self.given_bytes += bytes as u64;
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.look_at
     }
 }

@@ -48,7 +48,7 @@ pub(super) enum Destination {
 
 impl Destination {
     /// Adds the route to a write, in a store with groups. `replica` is that of this server.
-    pub fn of(
+    pub(crate) fn of(
         pin: Pin,
         mut write: OnceOp<Command>,
         replica: &Once<Store>,
@@ -96,7 +96,7 @@ impl From<PinRefusal> for Destination {
 }
 
 impl Pins {
-    pub fn add(&mut self, session: usize, way: Way) {
+    pub(crate) fn add(&mut self, session: usize, way: Way) {
         if self.ways.len() <= session {
             self.ways.resize(session + 1, None);
         }
@@ -104,7 +104,7 @@ impl Pins {
     }
 
     /// Stops waiting for the write of a session. Returns whether there was one.
-    pub fn cancel(&mut self, rpcs: &mut Rpcs, session: usize) -> bool {
+    pub(crate) fn cancel(&mut self, rpcs: &mut Rpcs, session: usize) -> bool {
         let way = self.ways.get_mut(session).and_then(Option::take);
         if let Some(Way::Rpc(id)) = way {
             rpcs.cancel(id);
@@ -113,12 +113,12 @@ impl Pins {
     }
 
     /// Returns the RPC of a session's write, if it has one.
-    pub fn rpc(&self, session: usize) -> Option<u64> {
+    pub(crate) fn rpc(&self, session: usize) -> Option<u64> {
         if let Some(Some(Way::Rpc(id))) = self.ways.get(session) { Some(*id) } else { None }
     }
 
     /// Gives up the writes with RPCs. The gateway gives up its own.
-    pub fn expire(&mut self, rpcs: &mut Rpcs, finished: &mut VecDeque<Finished<Response>>) {
+    pub(crate) fn expire(&mut self, rpcs: &mut Rpcs, finished: &mut VecDeque<Finished<Response>>) {
         for (session, way) in self.ways.iter_mut().enumerate() {
             if let Some(Way::Rpc(id)) = *way {
                 *way = None;
@@ -130,12 +130,12 @@ impl Pins {
 
     /// Returns whether a session has a pinned write on this way.
     #[inline]
-    pub fn awaits(&self, session: usize, way: Way) -> bool {
+    pub(crate) fn awaits(&self, session: usize, way: Way) -> bool {
         self.ways.get(session) == Some(&Some(way))
     }
 
     /// Ends a write that is [awaited](Self::awaits).
-    pub fn finish(&mut self, session: usize, outcome: Outcome, was_sent: bool) -> Ending {
+    pub(crate) fn finish(&mut self, session: usize, outcome: Outcome, was_sent: bool) -> Ending {
         self.ways[session] = None;
         let refusal = match outcome {
             Outcome::Done(it) if it != UNANSWERED => return Ok(rsm::Outcome::Done(it)),

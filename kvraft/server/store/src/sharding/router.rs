@@ -89,11 +89,11 @@ struct Part {
 }
 
 impl Router {
-    pub fn new(random: u64) -> Self {
+    pub(crate) fn new(random: u64) -> Self {
         Self { first_id: random, ..Self::default() }
     }
 
-    pub fn start(
+    pub(crate) fn start(
         &mut self,
         now: Instant,
         session: usize,
@@ -135,7 +135,7 @@ impl Router {
     /// Goes on with a kept command that has got no answer. It still takes effect at most once,
     /// because only the group that may have done it can send it elsewhere. If that group is lost,
     /// the outcome is forgotten.
-    pub fn repeat(&mut self, now: Instant, view: &View, rpcs: &mut Rpcs, session: usize) {
+    pub(crate) fn repeat(&mut self, now: Instant, view: &View, rpcs: &mut Rpcs, session: usize) {
         let mut job = self.unanswered.remove(&session).expect("the command has got no answer");
         job.sender = Sender::ServerAgain;
         job.deadline = deadline(now, size(&job.parts[0].command));
@@ -155,7 +155,7 @@ impl Router {
     }
 
     /// Stops waiting for the command of a session. Returns whether there was one.
-    pub fn cancel(&mut self, rpcs: &mut Rpcs, session: usize) -> bool {
+    pub(crate) fn cancel(&mut self, rpcs: &mut Rpcs, session: usize) -> bool {
         self.unanswered.remove(&session);
         let Some(job) = self.jobs.remove(&session) else { return false };
         for (id, _) in job.pieces {
@@ -166,13 +166,13 @@ impl Router {
     }
 
     /// Lets a command begin no further pass. Returns its RPCs under way.
-    pub fn withdraw(&mut self, session: usize) -> Vec<u64> {
+    pub(crate) fn withdraw(&mut self, session: usize) -> Vec<u64> {
         let Some(job) = self.jobs.get_mut(&session) else { return Vec::new() };
         job.is_withdrawn = true;
         job.pieces.iter().map(|(id, _)| *id).collect()
     }
 
-    pub fn on_outcome<M>(
+    pub(crate) fn on_outcome<M>(
         &mut self,
         cx: &mut Context<'_, M>,
         view: &mut View,
@@ -218,7 +218,7 @@ impl Router {
     }
 
     /// Notes the result of a write, unless a client can ask for it again in a session of its own.
-    pub fn note_result(&mut self, now: Instant, ended: &Ended) {
+    pub(crate) fn note_result(&mut self, now: Instant, ended: &Ended) {
         let Ended { caller, group, outcome, write, .. } = ended;
         if let (Caller::Client(session), Some((client, seq))) = (*caller, *write)
             && client.get() == self.first_id.wrapping_add(session as u64)
@@ -229,21 +229,21 @@ impl Router {
     }
 
     /// Lets the command of a session last as long as its RPC could have.
-    pub fn extend(&mut self, session: usize, deadline: Instant) {
+    pub(crate) fn extend(&mut self, session: usize, deadline: Instant) {
         if let Some(job) = self.jobs.get_mut(&session) {
             job.deadline = job.deadline.max(deadline);
         }
     }
 
     /// See [`Rpcs::skip_time`].
-    pub fn skip_time(&mut self, time: Duration, now: Instant) {
+    pub(crate) fn skip_time(&mut self, time: Duration, now: Instant) {
         for job in self.jobs.values_mut() {
             job.deadline = put_off(job.deadline, time, now);
         }
     }
 
     /// Gives up the commands that still have something to write.
-    pub fn expire_writes(&mut self, now: Instant, rpcs: &mut Rpcs) {
+    pub(crate) fn expire_writes(&mut self, now: Instant, rpcs: &mut Rpcs) {
         for (session, job) in &mut self.jobs {
             let is_open = |part: &usize| job.parts[*part].response.is_none();
             let open: Vec<_> = (0..job.parts.len()).filter(is_open).collect();
@@ -260,7 +260,7 @@ impl Router {
     }
 
     /// Begins the passes that are due, and ends the commands that need no more.
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         now: Instant,
         view: &mut View,
@@ -327,7 +327,7 @@ impl Router {
         }
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.due.first().map(|(at, _)| *at)
     }
 }

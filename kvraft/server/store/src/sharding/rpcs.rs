@@ -177,12 +177,12 @@ impl Rpc {
 impl Rpcs {
     /// Creates an empty set. Ids begin at a random number, so that a late reply from before a
     /// restart matches no RPC.
-    pub fn new(random: u64) -> Self {
+    pub(crate) fn new(random: u64) -> Self {
         Self { last_id: (random >> 2).max(SECOND_OPINION), ..Self::default() }
     }
 
     /// Starts an operation at a group, and returns the id of the RPC.
-    pub fn start(
+    pub(crate) fn start(
         &mut self,
         caller: Caller,
         group: GroupId,
@@ -212,7 +212,7 @@ impl Rpcs {
     }
 
     /// Does what [`start`](Self::start) does, for an operation of which copies may have left.
-    pub fn restart(
+    pub(crate) fn restart(
         &mut self,
         caller: Caller,
         group: GroupId,
@@ -225,7 +225,7 @@ impl Rpcs {
     }
 
     /// Sends an operation to another group once, and ignores the answer.
-    pub fn tell(&mut self, view: &View, group: GroupId, op: OnceOp<Command>) {
+    pub(crate) fn tell(&mut self, view: &View, group: GroupId, op: OnceOp<Command>) {
         if let Some((address, name)) = view.server(group) {
             self.last_id += 1;
             let request = Request { id: self.last_id, to: Some(name), ask: Ask::Do(op) };
@@ -234,7 +234,7 @@ impl Rpcs {
     }
 
     /// Sends an operation no more, and asks the servers that have it not to start it.
-    pub fn withdraw<R: Extensions>(&mut self, gateway: &mut Gateway<Store, R>, id: u64) {
+    pub(crate) fn withdraw<R: Extensions>(&mut self, gateway: &mut Gateway<Store, R>, id: u64) {
         let Some(rpc) = self.by_id.get_mut(&id) else { return };
         rpc.withdraw(id, &mut self.requests);
         if let Some(Sent::Local(session)) = rpc.sent {
@@ -243,7 +243,7 @@ impl Rpcs {
     }
 
     /// Stops waiting for an RPC. Its operation may still be done.
-    pub fn cancel(&mut self, id: u64) {
+    pub(crate) fn cancel(&mut self, id: u64) {
         let Some(mut rpc) = self.by_id.remove(&id) else { return };
         let is_of_client = matches!(rpc.caller, Caller::Client(_));
         if !rpc.asked.is_empty() && is_of_client && as_visit(&rpc.op.op).is_none() {
@@ -267,7 +267,7 @@ impl Rpcs {
     }
 
     /// Ends the RPCs of clients to a group.
-    pub fn give_up(&mut self, group: GroupId) {
+    pub(crate) fn give_up(&mut self, group: GroupId) {
         for id in self.ids(|rpc| rpc.group == group && matches!(rpc.caller, Caller::Client(_))) {
             self.finish(id, Outcome::Unknown(NoAnswer::NoMajority));
         }
@@ -277,7 +277,7 @@ impl Rpcs {
         self.by_id.iter().filter(|(_, rpc)| is_meant(rpc)).map(|(id, _)| *id).collect()
     }
 
-    pub fn next_finished(&mut self) -> Option<Ended> {
+    pub(crate) fn next_finished(&mut self) -> Option<Ended> {
         self.finished.pop_front()
     }
 
@@ -298,7 +298,7 @@ impl Rpcs {
     }
 
     /// Takes the answer of another server, or of this one's gateway.
-    pub fn on_answer(&mut self, now: Instant, id: u64, from: Option<&str>, answer: Answer) {
+    pub(crate) fn on_answer(&mut self, now: Instant, id: u64, from: Option<&str>, answer: Answer) {
         let Some(rpc) = self.by_id.get_mut(&id) else { return };
         rpc.asked.retain(|server| Some(server.as_str()) != from);
         let outcome = match (Outcome::of(answer), rpc.caller) {
@@ -332,7 +332,7 @@ impl Rpcs {
 
     /// Repeats the RPCs that were sent to an address. `may_have_arrived` is false if the link never
     /// opened.
-    pub fn on_lost(
+    pub(crate) fn on_lost(
         &mut self,
         now: Instant,
         address: &str,
@@ -353,7 +353,7 @@ impl Rpcs {
     }
 
     /// Leaves out the time of a long step of this server, in which it has read no replies.
-    pub fn skip_time(&mut self, time: Duration, now: Instant) {
+    pub(crate) fn skip_time(&mut self, time: Duration, now: Instant) {
         for rpc in self.by_id.values_mut() {
             (rpc.deadline, rpc.limit) = (put_off(rpc.deadline, time, now), rpc.limit + time);
         }
@@ -367,7 +367,7 @@ impl Rpcs {
 
     /// Ends or repeats the RPCs whose timers are due. `is_gateway_busy` tells whether the own group
     /// makes progress.
-    pub fn on_wakeup<M>(
+    pub(crate) fn on_wakeup<M>(
         &mut self,
         cx: &mut labrpc::Context<'_, M>,
         view: &mut View,
@@ -420,14 +420,14 @@ impl Rpcs {
 
     /// Frees the sessions of cancelled RPCs, before their outcomes can be taken for those of
     /// clients.
-    pub fn close_abandoned<R: Extensions>(&mut self, gateway: &mut Gateway<Store, R>) {
+    pub(crate) fn close_abandoned<R: Extensions>(&mut self, gateway: &mut Gateway<Store, R>) {
         for session in self.abandoned.drain(..) {
             gateway.close(session);
         }
     }
 
     /// Sends the operations that are new, or due again. `me` is the group of this server.
-    pub fn send<R: Extensions>(
+    pub(crate) fn send<R: Extensions>(
         &mut self,
         gateway: &mut Gateway<Store, R>,
         cx: &mut Cx<'_, R>,
@@ -480,11 +480,11 @@ impl Rpcs {
     }
 
     /// Returns whether an RPC has begun or ended, and that isn't handled yet.
-    pub fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         !self.unsent.is_empty() || !self.finished.is_empty()
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)
     }
 }

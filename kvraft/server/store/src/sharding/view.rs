@@ -70,7 +70,7 @@ pub(super) fn is_fulfilled_by<'a>(
 
 impl View {
     /// Looks at the replica of this server.
-    pub fn on_step(&mut self, own: &Membership, writes: u64) {
+    pub(crate) fn on_step(&mut self, own: &Membership, writes: u64) {
         self.writes = self.writes.max(writes);
         let is_new =
             self.groups.get(&own.me()).is_none_or(|it| it.plan().version != own.plan().version);
@@ -81,7 +81,7 @@ impl View {
         }
     }
 
-    pub fn on_survey(&mut self, survey: Survey) {
+    pub(crate) fn on_survey(&mut self, survey: Survey) {
         if let Some(group) = survey.membership {
             self.learn(group);
         }
@@ -110,37 +110,37 @@ impl View {
         self.groups.insert(group.me(), group);
     }
 
-    pub fn learn_route(&mut self, slots: Range<Slot>, route: (u64, GroupId)) {
+    pub(crate) fn learn_route(&mut self, slots: Range<Slot>, route: (u64, GroupId)) {
         self.routes.update(slots, |known| (route > *known).then_some(route));
     }
 
     /// Returns the number of a slot and its owner. Returns `None` if this server can't send
     /// anything there: the group is gone, or its count of writes isn't known yet.
-    pub fn route(&self, slot: Slot) -> Option<(u64, GroupId)> {
+    pub(crate) fn route(&self, slot: Slot) -> Option<(u64, GroupId)> {
         let (number, owner) = *self.routes.get(slot);
         let is_living = self.plan.as_ref()?.group(owner).is_some();
         (is_living && self.groups.contains_key(&owner)).then_some((number, owner))
     }
 
     /// Iterates over the runs of slots whose owner is known, with their numbers and owners.
-    pub fn known_routes(&self) -> impl Iterator<Item = (Range<Slot>, &(u64, GroupId))> {
+    pub(crate) fn known_routes(&self) -> impl Iterator<Item = (Range<Slot>, &(u64, GroupId))> {
         self.routes.runs().filter(|(_, (_, owner))| *owner != GroupId::default())
     }
 
     /// Returns whether a session exceeds [`MAX_LEAD`].
-    pub fn is_far_ahead(&self, session: SessionId) -> bool {
+    pub(crate) fn is_far_ahead(&self, session: SessionId) -> bool {
         session.since > self.writes.saturating_add(MAX_LEAD)
     }
 
     /// Returns whether a slot is known to be served where its route leads.
-    pub fn has_arrived(&self, slot: Slot) -> bool {
+    pub(crate) fn has_arrived(&self, slot: Slot) -> bool {
         let (number, owner) = *self.routes.get(slot);
         let here = self.groups.get(&owner).map(|group| *group.slots().get(slot));
         here.is_some_and(|it| it.is(Phase::Serving) && it.place.number == number)
     }
 
     /// Returns whether a slot can't be served without a group: that has it, or is still sending it.
-    pub fn depends_on(&self, slot: Slot, group: GroupId) -> bool {
+    pub(crate) fn depends_on(&self, slot: Slot, group: GroupId) -> bool {
         let (number, owner) = *self.routes.get(slot);
         let at = |id| self.groups.get(&id).map(|group| *group.slots().get(slot));
         let is_awaited = at(owner).is_some_and(|it| it.is(Phase::Awaited) && it.group == group);
@@ -152,38 +152,38 @@ impl View {
     }
 
     /// Returns whether a slot depends on a group that does long work.
-    pub fn is_delayed(&self, now: Instant, slot: Slot) -> bool {
+    pub(crate) fn is_delayed(&self, now: Instant, slot: Slot) -> bool {
         self.contacts.busy_groups(now).any(|group| self.depends_on(slot, group))
     }
 
     /// Returns whether the replies about a slot wait behind a long message.
-    pub fn is_behind_transfer(&self, now: Instant, slot: Slot) -> bool {
+    pub(crate) fn is_behind_transfer(&self, now: Instant, slot: Slot) -> bool {
         let (_, owner) = *self.routes.get(slot);
         let Some(group) = self.plan.as_ref().and_then(|it| it.group(owner)) else { return false };
         group.servers.iter().any(|address| self.contacts.is_occupied(now, address))
     }
 
     /// Notes that the group of the server at an address does long work.
-    pub fn on_long_work(&mut self, now: Instant, address: &str) {
+    pub(crate) fn on_long_work(&mut self, now: Instant, address: &str) {
         if let Some(group) = group_at(self.plan.as_ref(), &self.departed, address) {
             self.contacts.on_long_work(now, group.id);
         }
     }
 
     /// See [`Contacts::on_served`].
-    pub fn on_served(&mut self, now: Instant, group: GroupId) {
+    pub(crate) fn on_served(&mut self, now: Instant, group: GroupId) {
         if let Some(group) = self.plan.as_ref().and_then(|plan| plan.group(group)) {
             self.contacts.on_served(now, group);
         }
     }
 
     /// Returns whether a slot has moved since a route was made.
-    pub fn has_moved(&self, route: &Route) -> bool {
+    pub(crate) fn has_moved(&self, route: &Route) -> bool {
         route.slots.iter().any(|(slot, number)| self.route(*slot).is_none_or(|it| it.0 > *number))
     }
 
     /// Returns how many slots this server doesn't know to be where the plan wants them.
-    pub fn misrouted_slots(&self) -> usize {
+    pub(crate) fn misrouted_slots(&self) -> usize {
         let wishes = self.plan.iter().flat_map(|plan| plan.wishes.runs());
         let wrong = wishes.flat_map(|(slots, target)| {
             self.routes.within(slots).filter(move |(_, (_, owner))| owner != target)
@@ -197,7 +197,7 @@ impl View {
     /// 2. A is lost. B is back, and gives A up while C is down.
     /// 3. B has never heard of C. It takes the slots of C for those of A, and serves them without
     ///    their keys.
-    pub fn is_known_to_all(&self, plan: &Plan, id: GroupId) -> bool {
+    pub(crate) fn is_known_to_all(&self, plan: &Plan, id: GroupId) -> bool {
         // A group that joins again keeps its id, but not its number.
         let number = |plan: &Plan| plan.group(id).map(|it| it.number);
         let informed =
@@ -208,20 +208,20 @@ impl View {
     }
 
     /// Returns the server to ask for a group, and the group's name.
-    pub fn server(&self, group: GroupId) -> Option<(&String, Name)> {
+    pub(crate) fn server(&self, group: GroupId) -> Option<(&String, Name)> {
         let plan = self.plan.as_ref()?;
         let found = plan.living().chain(&self.departed).find(|it| it.id == group)?;
         Some((self.contacts.server(found)?, (plan.store, group)))
     }
 
     /// Returns whether a person has given up this group.
-    pub fn is_lost(&self, group: GroupId) -> bool {
+    pub(crate) fn is_lost(&self, group: GroupId) -> bool {
         let mut groups = self.plan.iter().flat_map(|plan| &plan.groups);
         groups.any(|it| it.id == group && it.standing == Standing::Lost)
     }
 
     /// Turns away from the server at an address.
-    pub fn avoid(&mut self, address: &str, trouble: Trouble) {
+    pub(crate) fn avoid(&mut self, address: &str, trouble: Trouble) {
         if let Some(group) = group_at(self.plan.as_ref(), &self.departed, address) {
             self.contacts.on_trouble(group, address, trouble);
             // If that group is down, no refusal tells of the slots that have just come from it.
@@ -230,7 +230,7 @@ impl View {
     }
 
     /// Learns what each reply tells. Returns false if it comes from an unknown or a lost group.
-    pub fn on_reply(&mut self, from: &str, reply: &Reply) -> bool {
+    pub(crate) fn on_reply(&mut self, from: &str, reply: &Reply) -> bool {
         let Some(group) = group_at(self.plan.as_ref(), &self.departed, from) else { return false };
         let is_foreign = reply.answer.is_from_foreign_server();
         let is_of_use = !is_foreign && !matches!(reply.answer, Answer::None(_));
@@ -242,7 +242,12 @@ impl View {
     }
 
     /// Asks the other groups for surveys, if it is time for that.
-    pub fn ask(&mut self, now: Instant, me: GroupId, requests: &mut VecDeque<(String, Request)>) {
+    pub(crate) fn ask(
+        &mut self,
+        now: Instant,
+        me: GroupId,
+        requests: &mut VecDeque<(String, Request)>,
+    ) {
         if self.next_wakeup().is_none_or(|at| now < at) {
             return;
         }
@@ -261,7 +266,7 @@ impl View {
         }
     }
 
-    pub fn next_wakeup(&self) -> Option<Instant> {
+    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         let interval = if self.is_urgent { SHORT_INTERVAL } else { ASK_INTERVAL };
         self.plan.as_ref().map(|_| self.asked_at.map_or(Instant::ZERO, |at| at + interval))
     }

@@ -47,19 +47,19 @@ pub(super) struct Visits {
 }
 
 impl Visits {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.open.len()
     }
 
     /// Takes an operation that is a visit.
-    pub fn add(&mut self, visitor: Visitor, op: Command) {
+    pub(crate) fn add(&mut self, visitor: Visitor, op: Command) {
         let (database, question) = as_visit(&op).expect("it is a visit");
         self.last_id += 1;
         self.open.insert(self.last_id, (visitor, op));
         self.new.push_back(Visit { id: self.last_id, database, question });
     }
 
-    pub fn end(&mut self, id: u64) -> Option<(Visitor, Command)> {
+    pub(crate) fn end(&mut self, id: u64) -> Option<(Visitor, Command)> {
         self.open.remove(&id)
     }
 }

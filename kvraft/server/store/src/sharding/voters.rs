@@ -11,7 +11,7 @@ use raft::Members;
 /// Stands at an address of the plan while its new server doesn't vote yet.
 const VACANT: NodeId = NodeId::new(u16::MAX);
 
-pub struct Voters {
+pub(crate) struct Voters {
     /// The voters. Other groups know them by their places here.
     pub servers: Vec<(NodeId, String)>,
     /// The servers with which the cluster began.
@@ -21,12 +21,12 @@ pub struct Voters {
 }
 
 impl Voters {
-    pub fn new(initial: Vec<(NodeId, String)>) -> Self {
+    pub(crate) fn new(initial: Vec<(NodeId, String)>) -> Self {
         Self { servers: initial.clone(), initial, versions: (0, None) }
     }
 
     /// Follows the committed configuration, in the order of the plan.
-    pub fn follow(&mut self, members: &Members, own: Option<&Membership>) {
+    pub(crate) fn follow(&mut self, members: &Members, own: Option<&Membership>) {
         let versions = (members.version, own.map(|it| it.plan().version));
         if self.versions == versions {
             return;

@@ -45,7 +45,7 @@ pub(crate) struct Backlog {
 }
 
 impl Backlog {
-    pub fn new(id: u64) -> Self {
+    pub(crate) fn new(id: u64) -> Self {
         Self {
             id,
             has_overflowed: false,
@@ -57,11 +57,11 @@ impl Backlog {
         }
     }
 
-    pub fn has_walked(&self) -> bool {
+    pub(crate) fn has_walked(&self) -> bool {
         matches!(self.walk, Walk::Ended)
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.has_walked() && self.begun.is_empty() && self.queue.is_empty()
     }
 

@@ -4,7 +4,7 @@ use crate::{Failure, MAX_COMMAND, MAX_SESSIONS, Response};
 use kvraft::rsm::Sessions;
 
 /// How much a response without contents, such as a number, counts. Its encoding is shorter.
-pub const SHORT_RESPONSE: usize = 16;
+pub(crate) const SHORT_RESPONSE: usize = 16;
 
 /// The largest response that the sessions remember without being measured.
 const MAX_UNMEASURED: usize = 1 << 10;
@@ -15,7 +15,7 @@ const MAX_UNMEASURED: usize = 1 << 10;
 /// had no limit, a few clients that replace long values and ask for the old ones would make the
 /// snapshot too long to be sent. Measuring the sessions takes time, so it is done only for long
 /// responses.
-pub struct ResponseBudget<'a> {
+pub(crate) struct ResponseBudget<'a> {
     /// Whether replicas remember the response, so that it must be the same in all versions.
     pub is_remembered: bool,
     used: usize,
@@ -25,18 +25,18 @@ pub struct ResponseBudget<'a> {
 }
 
 impl<'a> ResponseBudget<'a> {
-    pub fn new(sessions: Option<&'a Sessions<Response>>) -> Self {
+    pub(crate) fn new(sessions: Option<&'a Sessions<Response>>) -> Self {
         let limit = if sessions.is_some() { MAX_UNMEASURED } else { MAX_COMMAND };
         Self { is_remembered: sessions.is_some(), used: 0, limit, sessions }
     }
 
     /// Returns a budget for a caller that has a limit of its own.
-    pub fn unlimited() -> Self {
+    pub(crate) fn unlimited() -> Self {
         Self { limit: usize::MAX, ..Self::new(None) }
     }
 
     /// Takes space for a part of the response, or fails if there isn't enough.
-    pub fn take(&mut self, size: usize) -> Result<(), Failure> {
+    pub(crate) fn take(&mut self, size: usize) -> Result<(), Failure> {
         let used = self.used + size;
         if used > self.limit
             && let Some(sessions) = self.sessions.take()

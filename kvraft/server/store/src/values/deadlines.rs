@@ -50,23 +50,23 @@ pub(super) struct Deadlines {
 }
 
 impl Deadlines {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.all.keys == 0
     }
 
     /// Returns the keys with deadlines, those that have expired included.
-    pub fn all(&self) -> Tally {
+    pub(crate) fn all(&self) -> Tally {
         self.all
     }
 
     /// Returns the keys that have expired and aren't freed yet.
     #[inline]
-    pub fn expired(&self) -> Tally {
+    pub(crate) fn expired(&self) -> Tally {
         self.expired
     }
 
     /// Returns what [`expired`](Self::expired) will be at a later time, if no key is freed.
-    pub fn expired_by(&self, time: u64) -> Tally {
+    pub(crate) fn expired_by(&self, time: u64) -> Tally {
         let mut expired = self.expired;
         for (_, tally) in self.ahead.range(..=time) {
             expired.add(*tally);
@@ -76,7 +76,7 @@ impl Deadlines {
 
     /// Counts a key, if it has a deadline.
     #[inline]
-    pub fn add(&mut self, Footprint { size, deadline }: Footprint) {
+    pub(crate) fn add(&mut self, Footprint { size, deadline }: Footprint) {
         let Some(deadline) = deadline else { return };
         let one = Tally { keys: 1, bytes: size };
         self.all.add(one);
@@ -88,7 +88,7 @@ impl Deadlines {
 
     /// Undoes [`add`](Self::add).
     #[inline]
-    pub fn remove(&mut self, Footprint { size, deadline }: Footprint) {
+    pub(crate) fn remove(&mut self, Footprint { size, deadline }: Footprint) {
         let Some(deadline) = deadline else { return };
         self.all.remove_key(size);
         let tally = match self.ahead.entry(deadline) {
@@ -100,7 +100,7 @@ impl Deadlines {
     }
 
     /// Advances the clock, and returns how many keys expire by that.
-    pub fn advance(&mut self, stamp: Stamp) -> usize {
+    pub(crate) fn advance(&mut self, stamp: Stamp) -> usize {
         self.clock.advance(stamp);
         let (now, before) = (self.now(), self.expired.keys);
         while let Some(first) = self.ahead.first_entry().filter(|first| *first.key() <= now) {
@@ -110,7 +110,7 @@ impl Deadlines {
     }
 
     /// Returns how long the leader can wait before it tells the time. Returns `None` if it needn't.
-    pub fn wait(&self, now: Stamp) -> Option<Duration> {
+    pub(crate) fn wait(&self, now: Stamp) -> Option<Duration> {
         if self.expired.keys > 0 {
             return Some(Duration::ZERO);
         }
@@ -121,24 +121,24 @@ impl Deadlines {
 
     /// Returns the deadlines that the clock hasn't reached but a stamp has. Returns `None` if no
     /// key has such a deadline.
-    pub fn reached_by(&self, stamp: Stamp) -> Option<RangeInclusive<u64>> {
+    pub(crate) fn reached_by(&self, stamp: Stamp) -> Option<RangeInclusive<u64>> {
         let (first, _) = self.ahead.first_key_value()?;
         let now = rounded_down(self.clock.at(stamp));
         (*first <= now).then_some(*first..=now)
     }
 
     /// Returns the same clock without keys.
-    pub fn emptied(&self) -> Self {
+    pub(crate) fn emptied(&self) -> Self {
         Self { clock: self.clock.clone(), ..Self::default() }
     }
 
     /// Frees a little memory of deadlines that were replaced.
-    pub fn free_some(&mut self) {
+    pub(crate) fn free_some(&mut self) {
         self.ahead.pop_first();
     }
 
     /// Returns the time of the last stamp.
-    pub fn now(&self) -> u64 {
+    pub(crate) fn now(&self) -> u64 {
         rounded_down(self.clock.now())
     }
 }
@@ -163,7 +163,7 @@ impl Values {
 
 /// Returns a deadline after a change. `None` means that the key never expires.
 #[inline]
-pub fn changed_deadline(
+pub(crate) fn changed_deadline(
     clock: &Clock,
     old: impl FnOnce() -> Option<u64>,
     expires: Expires,
@@ -178,11 +178,11 @@ pub fn changed_deadline(
     }
 }
 
-pub fn time_left(clock: &Clock, deadline: u64, now: Stamp) -> Duration {
+pub(crate) fn time_left(clock: &Clock, deadline: u64, now: Stamp) -> Duration {
     Duration::from_millis(deadline).saturating_sub(clock.at(now))
 }
 
-pub fn rounded_down(time: Duration) -> u64 {
+pub(crate) fn rounded_down(time: Duration) -> u64 {
     time.as_millis().try_into().unwrap_or(u64::MAX)
 }
 

@@ -88,7 +88,7 @@ impl Cursor {
 
 impl Frozen {
     /// Returns whether the value of a key must be kept before it changes.
-    pub fn needs(&self, key: &Bytes) -> bool {
+    pub(crate) fn needs(&self, key: &Bytes) -> bool {
         self.cleared.is_none()
             && self.last.as_ref().is_none_or(|last| last < key)
             && !self.old.contains_key(key)
@@ -96,7 +96,7 @@ impl Frozen {
 
     /// Keeps the value and deadline that a key had before it changed. Call this only if it
     /// [needs](Self::needs) them.
-    pub fn keep(&mut self, key: &Bytes, old: Option<(Value, Option<u64>)>) {
+    pub(crate) fn keep(&mut self, key: &Bytes, old: Option<(Value, Option<u64>)>) {
         self.old.insert(key.clone(), old);
     }
 }

@@ -50,7 +50,7 @@ struct Keys {
 }
 
 impl Index {
-    pub fn set(&mut self, key: &Bytes, Footprint { size, deadline }: Footprint) {
+    pub(crate) fn set(&mut self, key: &Bytes, Footprint { size, deadline }: Footprint) {
         let keys = self.slots.entry(slot_of(key)).or_default();
         let old = keys.sizes.insert(key.clone(), size as u32);
         keys.sizes.set_deadline(key, deadline);
@@ -60,7 +60,7 @@ impl Index {
         }
     }
 
-    pub fn remove(&mut self, key: &Bytes) {
+    pub(crate) fn remove(&mut self, key: &Bytes) {
         let slot = slot_of(key);
         let Some(keys) = self.slots.get_mut(&slot) else { return };
         let Some(size) = keys.sizes.remove(key) else { return };
@@ -70,12 +70,12 @@ impl Index {
         }
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.replaced.extend(std::mem::take(&mut self.slots).into_values());
     }
 
     /// Panics if one of its keys has another size or deadline in the map.
-    pub fn check_invariants(&self, map: &KeyMap<Value>) {
+    pub(crate) fn check_invariants(&self, map: &KeyMap<Value>) {
         for Keys { sizes, size } in self.slots.values() {
             let mut sum = 0;
             for entry in sizes.entries() {

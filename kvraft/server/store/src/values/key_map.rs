@@ -56,7 +56,7 @@ struct Columns {
 }
 
 /// A key in its map.
-pub struct Entry<'a, V> {
+pub(crate) struct Entry<'a, V> {
     leaf: &'a Leaf<V>,
     at: usize,
 }
@@ -70,12 +70,12 @@ impl<V> Clone for Entry<'_, V> {
 impl<V> Copy for Entry<'_, V> {}
 
 impl<'a, V> Entry<'a, V> {
-    pub fn key(self) -> &'a Bytes {
+    pub(crate) fn key(self) -> &'a Bytes {
         &self.leaf.entries[self.at].0
     }
 
     #[inline]
-    pub fn value(self) -> &'a V {
+    pub(crate) fn value(self) -> &'a V {
         &self.leaf.entries[self.at].1
     }
 }
@@ -154,11 +154,11 @@ impl<V> Leaf<V> {
 type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 impl<V> KeyMap<V> {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len == 0
     }
 
@@ -171,12 +171,12 @@ impl<V> KeyMap<V> {
     }
 
     #[inline]
-    pub fn get(&self, key: &[u8]) -> Option<&V> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&V> {
         self.entry(key).map(Entry::value)
     }
 
     #[inline]
-    pub fn entry(&self, key: &[u8]) -> Option<Entry<'_, V>> {
+    pub(crate) fn entry(&self, key: &[u8]) -> Option<Entry<'_, V>> {
         if key.len() <= SHORT_KEY { self.find(&Bytes::from(key)) } else { self.find(key) }
     }
 
@@ -191,14 +191,14 @@ impl<V> KeyMap<V> {
 
     /// Returns the value and the deadline of a key.
     #[inline]
-    pub fn get_mut(&mut self, key: &Bytes) -> Option<(&mut V, Option<u64>)> {
+    pub(crate) fn get_mut(&mut self, key: &Bytes) -> Option<(&mut V, Option<u64>)> {
         let (leaf, at) = find_mut(&mut self.leaves, key)?;
         let deadline = Entry { leaf, at }.deadline();
         Some((&mut leaf.entries[at].1, deadline))
     }
 
     /// Sets the value of a key, which keeps its deadline and its last use.
-    pub fn insert(&mut self, key: Bytes, value: V) -> Option<V> {
+    pub(crate) fn insert(&mut self, key: Bytes, value: V) -> Option<V> {
         let Some((_, leaf)) = self.leaves.range_mut::<Bytes, _>(..=&key).next_back() else {
             // The new leaf takes all lower keys too.
             let leaf = Leaf { entries: vec![(key, value)], columns: None };
@@ -228,7 +228,7 @@ impl<V> KeyMap<V> {
         None
     }
 
-    pub fn remove(&mut self, key: &Bytes) -> Option<V> {
+    pub(crate) fn remove(&mut self, key: &Bytes) -> Option<V> {
         let (start, leaf) = self.leaves.range_mut::<Bytes, _>(..=key).next_back()?;
         let Leaf { entries, columns } = leaf;
         let at = search(entries, key).ok()?;
@@ -248,7 +248,7 @@ impl<V> KeyMap<V> {
     }
 
     /// Removes the last key, to free the map bit by bit. Deadlines and uses are invalid afterwards.
-    pub fn pop_last(&mut self) -> Option<(Bytes, V)> {
+    pub(crate) fn pop_last(&mut self) -> Option<(Bytes, V)> {
         let mut leaf = self.leaves.last_entry()?;
         let entry = leaf.get_mut().entries.pop();
         if leaf.get().entries.is_empty() {
@@ -260,20 +260,20 @@ impl<V> KeyMap<V> {
         entry
     }
 
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&Bytes, &V)> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (&Bytes, &V)> {
         self.leaves.values().flat_map(|leaf| &leaf.entries).map(|(key, value)| (key, value))
     }
 
-    pub fn entries(&self) -> impl Iterator<Item = Entry<'_, V>> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Entry<'_, V>> {
         self.leaves.values().flat_map(Leaf::iter)
     }
 
-    pub fn keys(&self) -> impl DoubleEndedIterator<Item = &Bytes> {
+    pub(crate) fn keys(&self) -> impl DoubleEndedIterator<Item = &Bytes> {
         self.iter().map(|(key, _)| key)
     }
 
     /// Iterates over the entries within the bounds. The start must not be after the end.
-    pub fn range<'a, 'b>(
+    pub(crate) fn range<'a, 'b>(
         &'a self,
         bounds: Bounds<'b>,
     ) -> impl DoubleEndedIterator<Item = (&'a Bytes, &'a V)> + use<'a, 'b, V> {
@@ -294,7 +294,7 @@ impl<V> KeyMap<V> {
     }
 
     /// Panics if the length or the minima don't match the leaves.
-    pub fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         let (mut len, mut by_deadline, mut by_use) = (0, Minima::new(), Minima::new());
         for Leaf { entries, columns } in self.leaves.values() {
             len += entries.len();

@@ -4,7 +4,7 @@ use crate::Failure;
 
 /// Parses a decimal number. There is one way to write each number: without leading zeros or a plus
 /// sign. So adding 0 never changes a value.
-pub fn parse(value: &[u8]) -> Option<i64> {
+pub(crate) fn parse(value: &[u8]) -> Option<i64> {
     match value {
         [b'+', ..] | [b'0', _, ..] | [b'-', b'0', ..] => None,
         _ => str::from_utf8(value).ok()?.parse().ok(),
@@ -16,7 +16,7 @@ const DECIMALS: u32 = 17;
 
 /// Adds two numbers that may have fractions, and rounds to [`DECIMALS`]. If the sum needs more than
 /// 38 digits, it is that of [`add_floats`].
-pub fn add_decimals(a: &[u8], b: &[u8]) -> Result<String, Failure> {
+pub(crate) fn add_decimals(a: &[u8], b: &[u8]) -> Result<String, Failure> {
     let inexact = add_floats(a, b)?;
     let sum = Decimal::parse(a).zip(Decimal::parse(b)).and_then(|(a, b)| a.add(b));
     Ok(sum.map_or(inexact, Decimal::text))
@@ -73,7 +73,7 @@ impl Decimal {
 ///
 /// The sum has no more decimals than they have. So 0.1 + 0.2 is 0.3, although the sum with 64 bits
 /// is 0.30000000000000004.
-pub fn add_floats(a: &[u8], b: &[u8]) -> Result<String, Failure> {
+pub(crate) fn add_floats(a: &[u8], b: &[u8]) -> Result<String, Failure> {
     let (a, b) = (parse_float(a)?, parse_float(b)?);
     let sum = a + b;
     if !sum.is_finite() {
@@ -99,7 +99,7 @@ fn decimals(number: f64) -> usize {
 }
 
 /// Adds an amount to the integer in a value. A missing value counts as 0.
-pub fn add(value: Option<&[u8]>, amount: i64) -> Result<i64, Failure> {
+pub(crate) fn add(value: Option<&[u8]>, amount: i64) -> Result<i64, Failure> {
     let number = match value {
         Some(text) => parse(text).ok_or(Failure::NotAnInteger)?,
         None => 0,

@@ -89,7 +89,7 @@ pub(super) enum Edit<'a> {
 
 impl<'a> Edit<'a> {
     /// Returns what an effect does, if it is about a single key.
-    pub fn of(effect: &'a Effect) -> Option<(Self, Expires)> {
+    pub(crate) fn of(effect: &'a Effect) -> Option<(Self, Expires)> {
         Some(match *effect {
             Effect::Put { ref value, expires, .. } => (Self::Put(value), expires),
             Effect::Write { offset, ref part, .. } => (Self::Write { offset, part }, Expires::Keep),
@@ -106,7 +106,7 @@ impl<'a> Edit<'a> {
 
     /// Returns the effect that makes the edit.
     #[inline]
-    pub fn to_effect(self, key: &Bytes, expires: Expires) -> Effect {
+    pub(crate) fn to_effect(self, key: &Bytes, expires: Expires) -> Effect {
         let key = key.clone();
         match self {
             Self::Put(value) => Effect::Put { key, value: value.into(), expires },
@@ -123,7 +123,7 @@ impl<'a> Edit<'a> {
     /// Returns the new length of the string, if the edit writes one. Fails if the key is too long,
     /// or if that string would exceed `max_string`.
     #[inline]
-    pub fn check(
+    pub(crate) fn check(
         self,
         key: &[u8],
         old: Option<&Value>,
@@ -146,14 +146,14 @@ impl<'a> Edit<'a> {
 
     /// Returns whether the new value is made from the old one.
     #[inline]
-    pub fn needs_old(self) -> bool {
+    pub(crate) fn needs_old(self) -> bool {
         matches!(self, Self::Write { .. } | Self::Keep | Self::Splice { .. })
     }
 
     /// Returns the new value, or `None` if the key is deleted. An old value of the wrong type
     /// counts as missing.
     #[inline]
-    pub fn apply(self, old: Option<Value>, garbage: &mut Garbage) -> Option<Value> {
+    pub(crate) fn apply(self, old: Option<Value>, garbage: &mut Garbage) -> Option<Value> {
         match self {
             Self::Put(value) => Some(Value::String(value.into())),
             Self::Copy(value) => Some(value.clone()),

@@ -33,16 +33,16 @@ pub(super) struct Versions {
 
 impl Versions {
     /// Returns whether no key was ever watched.
-    pub fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         self.last == 0
     }
 
-    pub fn get(&self, key: &[u8]) -> Option<i64> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<i64> {
         self.newer.get(key).or_else(|| self.older.get(key)).copied()
     }
 
     /// Returns the version of a key. Gives it a new one if it has none.
-    pub fn watch(&mut self, key: &Bytes) -> i64 {
+    pub(crate) fn watch(&mut self, key: &Bytes) -> i64 {
         let version = self.remove(key).unwrap_or_else(|| {
             self.last = self.last.wrapping_add(1);
             self.last
@@ -56,14 +56,14 @@ impl Versions {
     }
 
     /// Takes away the version of a key.
-    pub fn remove(&mut self, key: &[u8]) -> Option<i64> {
+    pub(crate) fn remove(&mut self, key: &[u8]) -> Option<i64> {
         let Some(version) = self.newer.remove(key) else { return self.older.remove(key) };
         self.size = self.size.saturating_sub(size_of(key, 0));
         Some(version)
     }
 
     /// Takes away all versions.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         *self = Self { last: self.last, ..Self::default() };
     }
 }

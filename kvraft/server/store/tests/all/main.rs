@@ -1,6 +1,8 @@
 //! Tests of the store, and of the engine that runs it. Tests of clusters under faults are in
 //! `tests/scenarios`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 mod blob;
 mod bytes;
 mod calendar;

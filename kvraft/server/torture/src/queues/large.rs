@@ -26,7 +26,7 @@ const SLOW_APPEND: &str = "
     return redis.call('APPEND', KEYS[1], ARGV[1])";
 
 /// The keys of one round, and how many of their commands were answered.
-pub struct LargeWork {
+pub(crate) struct LargeWork {
     queue: Queue,
     string: String,
     /// The string to which slow scripts append.
@@ -36,7 +36,7 @@ pub struct LargeWork {
 }
 
 impl LargeWork {
-    pub fn new(round: u64) -> Self {
+    pub(crate) fn new(round: u64) -> Self {
         Self {
             queue: Queue::new(Kind::Pop, format!("{round}-long-jobs")),
             string: format!("{round}-long-string"),
@@ -46,11 +46,11 @@ impl LargeWork {
         }
     }
 
-    pub fn keys(&self) -> [&str; 3] {
+    pub(crate) fn keys(&self) -> [&str; 3] {
         [&self.queue.key, &self.string, &self.runs]
     }
 
-    pub fn run(&self, queues: &Queues, round: &Round, mut rng: Rng) {
+    pub(crate) fn run(&self, queues: &Queues, round: &Round, mut rng: Rng) {
         let mut number = 0;
         while !round.is_over() {
             if let Err(Trouble::Wrong(why)) = self.write_and_read(queues, round, &mut rng, number) {
@@ -138,14 +138,14 @@ impl LargeWork {
     }
 
     /// Checks the remaining jobs.
-    pub fn check(&self, connection: &mut Connection) -> Result<(), Trouble> {
+    pub(crate) fn check(&self, connection: &mut Connection) -> Result<(), Trouble> {
         let key = &self.queue.key;
         let reply = answered(connection.ask(&["LRANGE", key, "0", "-1"])?)?;
         let jobs: Vec<_> = reply.texts().into_iter().map(number_of).collect::<Result<_, _>>()?;
         self.queue.ledger().check(&jobs, &[], true).map_err(|why| format!("{key}: {why}").into())
     }
 
-    pub fn add_figures(&self, sum: &mut JobFigures) {
+    pub(crate) fn add_figures(&self, sum: &mut JobFigures) {
         self.queue.ledger().add_figures(sum);
         sum.large_values += self.values.load(Ordering::Relaxed);
         sum.slow_scripts += self.scripts.load(Ordering::Relaxed);

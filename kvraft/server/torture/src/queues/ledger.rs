@@ -5,7 +5,7 @@ use std::fmt;
 
 /// Jobs are numbered from 0.
 #[derive(Default)]
-pub struct Ledger {
+pub(crate) struct Ledger {
     jobs: Vec<Job>,
     /// How often a worker has asked for a job, and got a broken connection or `UNKNOWN`.
     pub unknown_takes: usize,
@@ -22,7 +22,7 @@ struct Job {
 
 /// Figures about all queues of a run.
 #[derive(Default)]
-pub struct JobFigures {
+pub(crate) struct JobFigures {
     pub messages: u64,
     pub large_values: u64,
     pub slow_scripts: u64,
@@ -34,17 +34,17 @@ pub struct JobFigures {
 
 impl Ledger {
     /// Returns a job that a producer is about to push.
-    pub fn new_job(&mut self) -> usize {
+    pub(crate) fn new_job(&mut self) -> usize {
         self.jobs.push(Job::default());
         self.jobs.len() - 1
     }
 
-    pub fn on_accepted(&mut self, job: usize) {
+    pub(crate) fn on_accepted(&mut self, job: usize) {
         self.jobs[job].is_accepted = true;
     }
 
     /// Notes that a worker has got a job, and returns its number.
-    pub fn on_taken(&mut self, text: &str) -> Result<usize, String> {
+    pub(crate) fn on_taken(&mut self, text: &str) -> Result<usize, String> {
         let job = self.find(text)?;
         if std::mem::replace(&mut self.jobs[job].is_taken, true) {
             return Err(format!("job {job} was taken twice"));
@@ -52,7 +52,7 @@ impl Ledger {
         Ok(job)
     }
 
-    pub fn on_finished(&mut self, job: usize) {
+    pub(crate) fn on_finished(&mut self, job: usize) {
         self.jobs[job].is_finished = true;
     }
 
@@ -63,7 +63,12 @@ impl Ledger {
 
     /// Checks the jobs that the store has at the end. Each take without an outcome explains one job that has left
     /// the queue and reached no worker. That job must be among the `held` ones, unless the queue `may_lose` it.
-    pub fn check(&mut self, waiting: &[&str], held: &[&str], may_lose: bool) -> Result<(), String> {
+    pub(crate) fn check(
+        &mut self,
+        waiting: &[&str],
+        held: &[&str],
+        may_lose: bool,
+    ) -> Result<(), String> {
         let (mut stored, mut stranded) = (BTreeSet::new(), 0);
         for (at, text) in waiting.iter().chain(held).enumerate() {
             let (job, is_held) = (self.find(text)?, at >= waiting.len());
@@ -88,7 +93,7 @@ impl Ledger {
         Ok(())
     }
 
-    pub fn add_figures(&self, sum: &mut JobFigures) {
+    pub(crate) fn add_figures(&self, sum: &mut JobFigures) {
         sum.accepted += self.jobs.iter().filter(|it| it.is_accepted).count();
         sum.finished += self.jobs.iter().filter(|it| it.is_finished).count();
         if let Some(lost) = self.lost {

@@ -12,7 +12,7 @@ use std::time::Duration;
 const POLL: Duration = Duration::from_millis(500);
 
 /// Listens at random servers until the round is over.
-pub fn run(queues: &Queues, round: &Round, mut rng: Rng) {
+pub(crate) fn run(queues: &Queues, round: &Round, mut rng: Rng) {
     while !round.is_over() {
         let server = rng.pick(&round.servers).expect("there are servers");
         if let Err(Trouble::Wrong(why)) = listen(queues, round, server) {

@@ -14,7 +14,7 @@ const PUSH: &str = "
     return result";
 
 /// A producer or a worker. It changes its server after each failure.
-pub struct User<'a> {
+pub(crate) struct User<'a> {
     queues: &'a Queues,
     round: &'a Round,
     rng: Rng,
@@ -26,12 +26,12 @@ pub struct User<'a> {
 }
 
 impl<'a> User<'a> {
-    pub fn new(queues: &'a Queues, round: &'a Round, rng: Rng) -> Self {
+    pub(crate) fn new(queues: &'a Queues, round: &'a Round, rng: Rng) -> Self {
         Self { queues, round, rng, connection: None, session: None, is_forgotten: false }
     }
 
     /// Repeats `act` until the round is over. Its pauses differ by user, so that some queues grow and others stay empty.
-    pub fn run(mut self, act: impl Fn(&mut Self) -> Result<(), Trouble>) {
+    pub(crate) fn run(mut self, act: impl Fn(&mut Self) -> Result<(), Trouble>) {
         let pause = *self.rng.pick(&[5, 20, 100]).expect("there are pauses");
         while !self.round.is_over() {
             match act(&mut self) {
@@ -44,7 +44,7 @@ impl<'a> User<'a> {
     }
 
     /// Pushes a new job to one of the queues.
-    pub fn push(&mut self) -> Result<(), Trouble> {
+    pub(crate) fn push(&mut self) -> Result<(), Trouble> {
         let queues = self.queues;
         let queue = self.rng.pick(&queues.all).expect("there are queues");
         let job = queue.ledger().new_job();
@@ -66,7 +66,7 @@ impl<'a> User<'a> {
     }
 
     /// Waits for a job, and finishes it.
-    pub fn work(&mut self, queue: &Queue) -> Result<(), Trouble> {
+    pub(crate) fn work(&mut self, queue: &Queue) -> Result<(), Trouble> {
         let Queue { kind, key, held, .. } = queue;
         let (seconds, millis) = if self.rng.chance(1, 2) { ("0.01", "10") } else { ("1", "1000") };
         let reply = match kind {

@@ -7,11 +7,11 @@ use std::panic::catch_unwind;
 use std::{fs, io};
 
 /// How much each server records, in bytes. Its disk is small.
-pub const LIMIT: u64 = 16 << 20;
+pub(crate) const LIMIT: u64 = 16 << 20;
 
 impl Servers {
     /// Ends all servers, and copies their recordings to the folder `recordings`.
-    pub fn keep_recordings(&mut self) -> Result<(), String> {
+    pub(crate) fn keep_recordings(&mut self) -> Result<(), String> {
         for server in 0..self.processes.len() {
             self.kill(server);
             if let Some(disk) = self.disks.get_mut(server) {
@@ -33,7 +33,7 @@ impl Servers {
     ///
     /// # Errors
     /// If a replay does something else than the server did, or shows that the cluster wasn't safe.
-    pub fn replay(&self) -> Result<usize, String> {
+    pub(crate) fn replay(&self) -> Result<usize, String> {
         if !self.records {
             return Ok(0);
         }

@@ -6,11 +6,11 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 /// A server whose folder is being prepared. That waits for a majority, while faults go on.
-pub type Addition = (usize, JoinHandle<Result<usize, ServerError>>);
+pub(crate) type Addition = (usize, JoinHandle<Result<usize, ServerError>>);
 
 /// How many new servers have become voters, and how long that took.
 #[derive(Default)]
-pub struct Replacements {
+pub(crate) struct Replacements {
     /// When the server was lost whose successor doesn't vote yet.
     began_at: Option<Instant>,
     pub ended: u64,
@@ -33,7 +33,7 @@ impl Replacements {
 impl Servers {
     /// Returns why a replacement hasn't ended. It has when the new server votes, and each server
     /// knows that the old one doesn't.
-    pub fn unfinished_replacement(&mut self) -> Option<String> {
+    pub(crate) fn unfinished_replacement(&mut self) -> Option<String> {
         if self.awaits_rejoin() {
             return Some(self.explain(self.lost?, "was replaced, but its successor doesn't vote"));
         }

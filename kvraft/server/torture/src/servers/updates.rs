@@ -10,12 +10,12 @@ const SECOND: Duration = Duration::from_secs(1);
 
 impl Servers {
     /// Returns whether servers may run an earlier version.
-    pub fn is_mixed(&self) -> bool {
+    pub(crate) fn is_mixed(&self) -> bool {
         self.earlier.is_some()
     }
 
     /// Updates the running servers one after the other. From now on, all run this version.
-    pub fn update_all(&mut self) -> Result<(), String> {
+    pub(crate) fn update_all(&mut self) -> Result<(), String> {
         let Some((earlier, _)) = self.earlier.take() else { return Ok(()) };
         let count = self.processes.len();
         for server in 0..count {

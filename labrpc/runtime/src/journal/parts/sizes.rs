@@ -24,7 +24,7 @@ impl PartFiles {
 
     /// Updates `has_room`: whether the next set fits on the disk. Returns how many more bytes it
     /// needs than there are.
-    pub fn check_room(&mut self, growth: u64) -> u64 {
+    pub(crate) fn check_room(&mut self, growth: u64) -> u64 {
         let stuck_at = *self.progress.stuck_at();
         if let Some((set, at)) = stuck_at {
             self.has_room = false;
@@ -45,7 +45,7 @@ impl PartFiles {
     }
 
     /// Returns the space for the next set, as if the disk had no free bytes.
-    pub fn space(&self, growth: u64) -> Space {
+    pub(crate) fn space(&self, growth: u64) -> Space {
         let (largest, next_snapshot) = self.next_size(growth);
         // An incomplete set, or a spare file, already has a part of this space.
         let others = self.files.iter().filter(|(set, _)| Some(**set) != largest);
@@ -65,7 +65,7 @@ impl PartFiles {
     }
 
     /// Notes that all sets are complete, and cuts the files that are much larger than their frames.
-    pub fn complete_all(&mut self) {
+    pub(crate) fn complete_all(&mut self) {
         for file in self.files.values_mut() {
             file.is_complete = true;
         }
@@ -73,25 +73,25 @@ impl PartFiles {
     }
 
     /// Cuts the spare file if it is much larger than the next set can be. Returns whether it was.
-    pub fn follow_smaller_state(&mut self, growth: u64) -> bool {
+    pub(crate) fn follow_smaller_state(&mut self, growth: u64) -> bool {
         self.cut_spare(growth, is_wasteful)
     }
 
     /// Gives back all space that neither a complete set nor the next one needs.
-    pub fn cut_unused(&mut self, growth: u64) {
+    pub(crate) fn cut_unused(&mut self, growth: u64) {
         self.cut_complete(|bytes, needed| bytes > needed);
         self.cut_spare(growth, |bytes, needed| bytes > needed);
     }
 
     /// Gives back the space that was kept for the next set.
-    pub fn delete_spare(&mut self) {
+    pub(crate) fn delete_spare(&mut self) {
         if let Some((set, _)) = self.spare.take() {
             self.send(Job::Delete { set });
         }
     }
 
     /// Overwrites the space that no set uses with zeros.
-    pub fn erase(&self) {
+    pub(crate) fn erase(&self) {
         for (&set, file) in &self.files {
             self.send(Job::Erase(set, file.end()));
         }

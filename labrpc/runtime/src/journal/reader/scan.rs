@@ -9,7 +9,7 @@ use std::io;
 use std::ops::Range;
 
 /// The effect of the readable batches.
-pub struct Scan {
+pub(crate) struct Scan {
     pub state: Vec<u8>,
     /// The number of the batch that saved the snapshot; 0 if there is none.
     pub snapshot: u64,
@@ -76,7 +76,7 @@ impl Since {
 
 impl Scan {
     /// Reads the segments with these numbers.
-    pub fn of(files: &Files, segments: &[u64], synced: Synced) -> io::Result<Self> {
+    pub(crate) fn of(files: &Files, segments: &[u64], synced: Synced) -> io::Result<Self> {
         let mut scan = Self {
             state: Vec::new(),
             snapshot: 0,
@@ -219,13 +219,13 @@ impl Scan {
         Some(())
     }
 
-    pub fn record(&self, index: u64) -> Option<Record<'_>> {
+    pub(crate) fn record(&self, index: u64) -> Option<Record<'_>> {
         let (run, bytes) = self.records.get(&index)?;
         Some(Record { bytes, confirmed_by: self.runs[*run] })
     }
 
     /// Returns the damage that has cost the record `missing`, or else the first damage.
-    pub fn damage(&self, missing: Option<u64>) -> Option<&Damage> {
+    pub(crate) fn damage(&self, missing: Option<u64>) -> Option<&Damage> {
         let cause = missing.and_then(|index| self.gaps.iter().find(|gap| gap.log_end > index));
         let gap = cause.or_else(|| self.gaps.iter().find(|gap| gap.is_certain));
         gap.map(|gap| &gap.damage)

@@ -16,7 +16,7 @@ const PAGE_BYTES: usize = 4096;
 const UNREADABLE: u8 = 0xff;
 
 #[cfg(target_os = "linux")]
-pub fn open(path: &Path) -> io::Result<File> {
+pub(crate) fn open(path: &Path) -> io::Result<File> {
     use rustix::fs::{Mode, OFlags};
     let flags = OFlags::RDONLY | OFlags::NOATIME | OFlags::CLOEXEC;
     rustix::fs::open(path, flags, Mode::empty()).map(File::from).or_else(|_| File::open(path))
@@ -29,7 +29,7 @@ pub fn open(path: &Path) -> io::Result<File> {
 
 /// Returns the names in a directory.
 #[cfg(target_os = "linux")]
-pub fn names(folder: &Path) -> io::Result<Vec<OsString>> {
+pub(crate) fn names(folder: &Path) -> io::Result<Vec<OsString>> {
     let mut names = Vec::new();
     for entry in rustix::fs::Dir::new(open(folder)?)? {
         names.push(entry?.file_name().to_string_lossy().into_owned().into());
@@ -44,7 +44,7 @@ pub fn names(folder: &Path) -> io::Result<Vec<OsString>> {
 }
 
 /// Reads a whole file, if possible without changing its access time.
-pub fn read_untouched(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn read_untouched(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     open(path)?.read_to_end(&mut bytes)?;
     Ok(bytes)
@@ -54,7 +54,7 @@ pub fn read_untouched(path: &Path) -> io::Result<Vec<u8>> {
 ///
 /// # Errors
 /// If this user can't read the file, or the system lacks memory or file descriptors.
-pub fn read_around_errors(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn read_around_errors(path: &Path) -> io::Result<Vec<u8>> {
     match read_untouched(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) if error.kind() != ErrorKind::OutOfMemory => {
@@ -65,7 +65,7 @@ pub fn read_around_errors(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// Reads one page after the other, and skips those that the disk doesn't return.
-pub fn read_pages(mut file: impl Read + Seek) -> io::Result<Vec<u8>> {
+pub(crate) fn read_pages(mut file: impl Read + Seek) -> io::Result<Vec<u8>> {
     let length = usize::try_from(file.seek(SeekFrom::End(0))?).unwrap_or(usize::MAX);
     let mut bytes = Vec::new();
     bytes.try_reserve_exact(length)?;

@@ -16,7 +16,7 @@ pub(in crate::node) struct RecentWarnings(VecDeque<(String, Instant)>);
 
 impl RecentWarnings {
     /// Remembers a warning. Returns false if it was logged lately.
-    pub fn insert(&mut self, text: &str, now: Instant) -> bool {
+    pub(crate) fn insert(&mut self, text: &str, now: Instant) -> bool {
         self.0.retain(|(_, at)| now.since(*at) < PAUSE);
         if self.0.iter().any(|(known, _)| known == text) {
             return false;

@@ -69,7 +69,7 @@ pub(super) struct State {
 }
 
 impl State {
-    pub fn new(gid: Gid, shards: u16) -> Self {
+    pub(crate) fn new(gid: Gid, shards: u16) -> Self {
         Self {
             gid,
             config: Config::first(shards),
@@ -80,28 +80,28 @@ impl State {
         }
     }
 
-    pub fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         self.awaited.is_empty() && self.parcels.is_empty()
     }
 
-    pub fn serves(&self, key: &str) -> bool {
+    pub(crate) fn serves(&self, key: &str) -> bool {
         let shard = shard_of(key, self.config.shards.len());
         self.config.owner(shard) == Some(self.gid) && !self.awaited.contains(&shard)
     }
 
     /// Returns the first parcel for each new owner.
-    pub fn due_parcels(&self) -> impl Iterator<Item = &Parcel> {
+    pub(crate) fn due_parcels(&self) -> impl Iterator<Item = &Parcel> {
         self.parcels.chunk_by(|a, b| a.to == b.to).map(|parts| &parts[0])
     }
 
-    pub fn has_installed(&self, label: Label) -> bool {
+    pub(crate) fn has_installed(&self, label: Label) -> bool {
         let has_part = !label.is_last_part && self.shards.contains_key(&label.first_shard);
         let has_arrived = has_part || !self.awaited.contains(&label.first_shard);
         label.num < self.config.num || label.num == self.config.num && has_arrived
     }
 
     /// Returns whether a command can take effect now.
-    pub fn accepts(&self, command: &Command) -> bool {
+    pub(crate) fn accepts(&self, command: &Command) -> bool {
         match command {
             Command::Noop => true,
             Command::Client(_, op) => self.serves(op.key()) || self.read_parcel(op).is_some(),
@@ -113,7 +113,7 @@ impl State {
         }
     }
 
-    pub fn apply(&mut self, mut command: Command) -> Reply {
+    pub(crate) fn apply(&mut self, mut command: Command) -> Reply {
         if let Command::Delete(label) = &mut command
             && DELETES_ANY_PARCEL.is_active()
         {
@@ -210,7 +210,7 @@ impl State {
         }
     }
 
-    pub fn group_status(&self, applied: u64) -> GroupStatus<'_> {
+    pub(crate) fn group_status(&self, applied: u64) -> GroupStatus<'_> {
         let mut phases = Vec::new();
         for shard in self.config.all_shards() {
             if self.awaited.contains(&shard) {

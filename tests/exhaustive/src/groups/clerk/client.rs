@@ -6,7 +6,7 @@ use std::fmt;
 
 /// What the copies of a write name.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Attempt {
+pub(crate) struct Attempt {
     pub write: u8,
     pub seq: u8,
     pub since: u8,
@@ -19,17 +19,17 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    pub fn route(self) -> Route {
+    pub(crate) fn route(self) -> Route {
         self.pin.map_or(Route::Once, Route::Pinned)
     }
 
-    pub fn request(self, route: Route) -> Request {
+    pub(crate) fn request(self, route: Route) -> Request {
         Request { write: self.write, seq: self.seq, since: self.since, route }
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     /// `NOTSENT`, or another refusal that says nothing about the other copies.
     OfCopy,
     Reroute,
@@ -46,14 +46,14 @@ impl fmt::Display for Refusal {
 
 /// A copy whose reply the clerk hasn't got.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Pending {
+pub(crate) struct Pending {
     pub request: Request,
     /// The reply on its way, which can arrive at any time or never.
     pub refusal: Option<Refusal>,
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Clerk {
+pub(crate) struct Clerk {
     /// The present write, from 1.
     pub write: u8,
     /// How many copies have been sent.
@@ -74,12 +74,12 @@ pub struct Clerk {
 
 impl Clerk {
     /// Returns the attempt, if it has open copies.
-    pub fn open_attempt(&self) -> Option<Attempt> {
+    pub(crate) fn open_attempt(&self) -> Option<Attempt> {
         self.attempt.filter(|it| it.open > 0)
     }
 
     /// Returns the attempt for a write that has no open copies.
-    pub fn fresh_attempt(&self, since: u8, pin: Option<Pin>) -> Attempt {
+    pub(crate) fn fresh_attempt(&self, since: u8, pin: Option<Pin>) -> Attempt {
         let seq = match self.attempt {
             Some(last) if last.pin == pin => last.seq,
             _ => self.seq + 1,
@@ -88,12 +88,12 @@ impl Clerk {
     }
 
     /// Returns the attempt that an answer to this request would reach.
-    pub fn attempt_of(&self, request: Request) -> Option<Attempt> {
+    pub(crate) fn attempt_of(&self, request: Request) -> Option<Attempt> {
         let is_pending = self.pending.iter().any(|it| it.request == request);
         self.attempt.filter(|it| is_pending && it.seq == request.seq)
     }
 
-    pub fn send(&mut self, attempt: Attempt, copy: Pending) {
+    pub(crate) fn send(&mut self, attempt: Attempt, copy: Pending) {
         self.copies += 1;
         self.seq = self.seq.max(attempt.seq);
         self.count = self.count.max(attempt.since);
@@ -106,7 +106,7 @@ impl Clerk {
     }
 
     /// Puts a refusal on its way, if a copy still waits for the answer to this request.
-    pub fn post(&mut self, request: Request, refusal: Refusal) {
+    pub(crate) fn post(&mut self, request: Request, refusal: Refusal) {
         let unanswered = Pending { request, refusal: None };
         if let Some(copy) = self.pending.iter_mut().find(|it| **it == unanswered) {
             copy.refusal = Some(refusal);
@@ -115,7 +115,7 @@ impl Clerk {
     }
 
     /// Takes the refusal of a pending copy.
-    pub fn hear(&mut self, bounds: Bounds, index: usize) {
+    pub(crate) fn hear(&mut self, bounds: Bounds, index: usize) {
         let is_reroute = self.pending[index].refusal == Some(Refusal::Reroute);
         if bounds.has(Rule::CountOnce) {
             self.pending.remove(index);
@@ -132,7 +132,7 @@ impl Clerk {
         }
     }
 
-    pub fn end_attempt(&mut self, bounds: Bounds) {
+    pub(crate) fn end_attempt(&mut self, bounds: Bounds) {
         self.attempt = None;
         if bounds.has(Rule::CurrentAttempt) {
             self.pending.clear();
@@ -140,7 +140,7 @@ impl Clerk {
     }
 
     /// Ends the call, after its result or a timeout, and frees the session for the next write.
-    pub fn end_call(&mut self, bounds: Bounds) {
+    pub(crate) fn end_call(&mut self, bounds: Bounds) {
         if self.open_attempt().is_none() {
             self.denied |= 1 << self.write;
         } else if !bounds.has(Rule::ResumeSession) {
@@ -151,7 +151,7 @@ impl Clerk {
         self.pending.clear();
     }
 
-    pub fn resume(&mut self, attempt: Attempt) {
+    pub(crate) fn resume(&mut self, attempt: Attempt) {
         self.write = attempt.write;
         self.attempt = Some(attempt);
         self.suspended = None;

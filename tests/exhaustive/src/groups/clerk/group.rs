@@ -6,14 +6,14 @@ use std::fmt;
 
 /// A number of the slot, and the group that serves the slot under this number.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Pin {
+pub(crate) struct Pin {
     pub number: u8,
     pub group: u8,
 }
 
 /// A copy of a write, as a server passes it on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Request {
+pub(crate) struct Request {
     pub write: u8,
     pub seq: u8,
     pub since: u8,
@@ -21,7 +21,7 @@ pub struct Request {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Route {
+pub(crate) enum Route {
     Pinned(Pin),
     /// A router can send `ONCE` to any group.
     Once,
@@ -47,7 +47,7 @@ impl fmt::Display for Route {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub(crate) enum Answer {
     Done,
     Moved,
     NotYet,
@@ -60,7 +60,7 @@ pub enum Answer {
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub struct Group {
+pub(crate) struct Group {
     /// The highest number of the slot that the group has seen.
     pub number: u8,
     pub is_serving: bool,
@@ -75,13 +75,13 @@ pub struct Group {
 }
 
 impl Group {
-    pub fn give(&mut self) {
+    pub(crate) fn give(&mut self) {
         self.number += 1;
         self.is_serving = false;
         self.arrived_at = 0;
     }
 
-    pub fn install(&mut self, number: u8, count: u8) {
+    pub(crate) fn install(&mut self, number: u8, count: u8) {
         self.number = number;
         self.is_serving = true;
         self.arrived_at = count;
@@ -89,7 +89,7 @@ impl Group {
     }
 
     /// Does writes of other clients, whose sessions displace that of the clerk.
-    pub fn serve_others(&mut self) {
+    pub(crate) fn serve_others(&mut self) {
         if let Some((_, count)) = self.session.take() {
             self.dropped = count;
         }
@@ -98,7 +98,7 @@ impl Group {
 
     /// Returns the answer that a leader gives without a log entry, as with `Service::refuses` and
     /// `Service::known_result`.
-    pub fn early_answer(self, bounds: Bounds, request: Request) -> Option<Answer> {
+    pub(crate) fn early_answer(self, bounds: Bounds, request: Request) -> Option<Answer> {
         if request.route == Route::Unrouted {
             return None;
         }
@@ -110,7 +110,7 @@ impl Group {
     }
 
     /// Applies or runs a request. Returns `None` if this does the write.
-    pub fn apply(&mut self, bounds: Bounds, request: Request) -> Option<Answer> {
+    pub(crate) fn apply(&mut self, bounds: Bounds, request: Request) -> Option<Answer> {
         let by_session = self.session_answer(request);
         let by_route = self.refusal(bounds, request);
         let answer = if bounds.whole && !bounds.has(Rule::SessionBeforeRun) {

@@ -9,10 +9,10 @@ use crate::groups::state::name;
 use harness::{Outcome, ensure};
 
 /// The network is the sorted list of all requests that servers have ever passed on.
-pub type State = search::State<Groups, Vec<Request>, Clerk>;
+pub(crate) type State = search::State<Groups, Vec<Request>, Clerk>;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub struct Groups {
+pub(crate) struct Groups {
     all: [Group; MOST_GROUPS],
     /// Whether the first group is still a lone cluster.
     is_alone: bool,
@@ -33,7 +33,7 @@ pub struct Groups {
 }
 
 #[derive(Clone, Copy)]
-pub enum Event {
+pub(crate) enum Event {
     Join,
     Give {
         to: u8,
@@ -67,7 +67,7 @@ pub enum Event {
 }
 
 /// Returns the state in which the first group has the slot, and the first write begins.
-pub fn first(bounds: Bounds) -> State {
+pub(crate) fn first(bounds: Bounds) -> State {
     let mut state = State::default();
     state.groups.all[0].is_serving = true;
     state.groups.is_alone = bounds.first_join;

@@ -20,7 +20,7 @@ pub(super) struct Receiver {
 
 impl Receiver {
     /// Returns `None` if the server is down.
-    pub fn of(lab: &RaftLab, server: usize) -> Option<Self> {
+    pub(crate) fn of(lab: &RaftLab, server: usize) -> Option<Self> {
         let simulation = lab.simulation();
         let node = simulation.world().node(server.node())?;
         let replica = node.replica()?;

@@ -16,7 +16,7 @@ pub(super) struct State {
 
 impl State {
     /// Returns `None` if the Raft doesn't show its log.
-    pub fn of(replica: &dyn Replica, disk: &Disk) -> Option<Self> {
+    pub(crate) fn of(replica: &dyn Replica, disk: &Disk) -> Option<Self> {
         let (status, view) = (replica.status(), replica.view()?);
         let snapshot = view.last_included();
         let mut terms = Vec::new();
@@ -27,13 +27,13 @@ impl State {
     }
 
     /// Returns the snapshot's last entry, and all entries after it.
-    pub fn entries(&self) -> impl Iterator<Item = LogId> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = LogId> {
         let indexes = Index::span(self.snapshot.index.next(), self.status.last.index);
         let log = indexes.zip(&self.terms).map(|(index, &term)| LogId { term, index });
         std::iter::once(self.snapshot).chain(log)
     }
 
-    pub fn has(&self, entry: LogId) -> bool {
+    pub(crate) fn has(&self, entry: LogId) -> bool {
         match entry.index.get().checked_sub(self.snapshot.index.next().get()) {
             Some(position) => self.terms.get(position as usize) == Some(&entry.term),
             None => entry == self.snapshot,
@@ -41,7 +41,7 @@ impl State {
     }
 
     /// Returns each entry after the snapshot, with the term of the entry before it.
-    pub fn links(&self) -> impl Iterator<Item = (LogId, Term)> {
+    pub(crate) fn links(&self) -> impl Iterator<Item = (LogId, Term)> {
         self.entries().skip(1).zip(self.entries().map(|previous| previous.term))
     }
 }

@@ -21,7 +21,7 @@ pub(super) struct StepChecker {
 }
 
 impl StepChecker {
-    pub fn new(world: &World<Node>) -> Self {
+    pub(crate) fn new(world: &World<Node>) -> Self {
         let state = |id| {
             let state = State::of(world.node(id)?.replica()?, world.disk(id))?;
             Some((world.life(id), state))

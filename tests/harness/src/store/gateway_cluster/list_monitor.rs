@@ -10,12 +10,12 @@ use raft::{Consensus, Index, LogId, Members, Status, Term, View};
 use std::cmp::Ordering;
 
 /// The property that [`ListMonitor`] checks in place of the cluster's monitor, which counts all machines.
-pub const ON_MAJORITY: &str = "committed on a majority";
+pub(crate) const ON_MAJORITY: &str = "committed on a majority";
 
 /// A list, and the index from which it counts.
 type Listed = (Index, Members);
 
-pub struct ListMonitor {
+pub(crate) struct ListMonitor {
     /// The committed lists, beginning with that of the first servers.
     committed: Vec<Listed>,
     commit: Index,
@@ -31,22 +31,22 @@ pub struct ListMonitor {
 }
 
 impl ListMonitor {
-    pub fn new(founders: &[NodeId]) -> Self {
+    pub(crate) fn new(founders: &[NodeId]) -> Self {
         let committed = vec![(Index::BEFORE_FIRST, Members::first(founders))];
         let (commit, before, votes, latest, reached, events) = Default::default();
         Self { committed, commit, before, votes, latest, reached, events }
     }
 
     /// Returns the latest committed list.
-    pub fn committed(&self) -> &Members {
+    pub(crate) fn committed(&self) -> &Members {
         &self.committed.last().expect("there are first servers").1
     }
 
-    pub fn count(&mut self, event: &'static str) {
+    pub(crate) fn count(&mut self, event: &'static str) {
         *self.events.entry(event).or_default() += 1;
     }
 
-    pub fn after_step(&mut self, world: &World<Node>, id: NodeId) -> Outcome {
+    pub(crate) fn after_step(&mut self, world: &World<Node>, id: NodeId) -> Outcome {
         let Some(replica) = world.node(id).and_then(Node::any_store_replica) else { return Ok(()) };
         let raft = replica.raft();
         let (status, view) = (raft.status(), raft.view().expect("the reference has a view"));

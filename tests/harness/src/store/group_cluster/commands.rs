@@ -7,7 +7,7 @@ use labrpc::Rng;
 use std::time::Duration;
 
 /// Returns a scan of all keys, or a write with a long value or a long result.
-pub fn varied(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
+pub(crate) fn varied(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
     let key = keys[rng.below(2) as usize].clone();
     let long = format!("{number}{}", "-".repeat(rng.below(400) as usize));
     match rng.below(4) {
@@ -19,12 +19,12 @@ pub fn varied(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
 }
 
 /// Reads both keys. That leaves few possible orders, so the history is checked quickly.
-pub fn read_both(keys: &[Bytes; 2]) -> Command {
+pub(crate) fn read_both(keys: &[Bytes; 2]) -> Command {
     Command::All(keys.clone().map(|key| Command::Get { key }).into())
 }
 
 /// Returns a command of the level 0.
-pub fn random(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
+pub(crate) fn random(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
     match rng.below(10) {
         0..3 => read_both(keys),
         3..5 => Command::All((0..rng.below(4)).map(|_| single(rng, number, keys)).collect()),
@@ -51,7 +51,7 @@ fn single(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
 }
 
 /// Returns a command of the level 1: about keys that expire, or with expected values.
-pub fn expiring(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
+pub(crate) fn expiring(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
     let [key, other] = if rng.chance(1, 2) { [0, 1] } else { [1, 0] };
     let (key, other, stamp) = (keys[key].clone(), keys[other].clone(), Stamp::default());
     let soon = Expires::In(Duration::from_millis(1 << rng.below(12)));
@@ -85,7 +85,12 @@ pub fn expiring(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
 }
 
 /// Returns a command with one key, of which groups get batches. If `is_plain`, it is a put or a get.
-pub fn for_groups(rng: &mut Rng, number: usize, keys: &[Bytes; 2], is_plain: bool) -> Command {
+pub(crate) fn for_groups(
+    rng: &mut Rng,
+    number: usize,
+    keys: &[Bytes; 2],
+    is_plain: bool,
+) -> Command {
     let (key, stamp) = (keys[rng.below(2) as usize].clone(), Stamp::default());
     let value = number.to_string().as_str().into();
     match rng.below(if is_plain { 2 } else { 12 }) {

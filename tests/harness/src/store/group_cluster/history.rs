@@ -12,21 +12,21 @@ use linearizability::{Operation, Undecided, Verdict, check};
 use std::time::Duration;
 
 /// The operations on a pair. Those that may still take effect have no end.
-pub type History = Vec<Operation<Op, Ret>>;
+pub(crate) type History = Vec<Operation<Op, Ret>>;
 
 /// Returns the keys of a pair.
-pub fn keys_of(pair: usize) -> [Bytes; 2] {
+pub(crate) fn keys_of(pair: usize) -> [Bytes; 2] {
     ['a', 'b'].map(|name| format!("{{t{pair}}}{name}").into_bytes().into())
 }
 
 /// Returns how many writes have no answer, or none that says whether they took effect.
-pub fn uncertain_writes(history: &History) -> usize {
+pub(crate) fn uncertain_writes(history: &History) -> usize {
     history.iter().filter(|it| it.ret().is_none_or(Result::is_err) && !it.op.is_read()).count()
 }
 
 /// Checks that a history is linearizable, and that no key expired too early. `moments` has the time of each call and return.
 /// Gives up after `limit` positions.
-pub fn check_pair(
+pub(crate) fn check_pair(
     pair: usize,
     mut history: History,
     moments: &[SimTime],
@@ -71,7 +71,7 @@ fn times_to_live(commands: &[Command]) -> Vec<(Bytes, Duration)> {
 
 /// Returns what a scan of a cluster without groups says about a pair: whether each key exists, as commands with their
 /// responses. Nothing is known of a key outside the page.
-pub fn scan_of_pair(
+pub(crate) fn scan_of_pair(
     pair: usize,
     scan: &Command,
     response: &Response,

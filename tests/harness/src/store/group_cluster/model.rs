@@ -11,7 +11,7 @@ use linearizability::Model;
 
 /// An operation in the history of a pair. The numbers are those of operations.
 #[derive(Clone, Debug)]
-pub enum Op {
+pub(crate) enum Op {
     /// These commands are done at one moment.
     Commands(u64, Vec<Command>),
     /// A key expires, if the operation with this number has set its present deadline.
@@ -24,17 +24,17 @@ pub enum Op {
 }
 
 impl Op {
-    pub fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         matches!(self, Self::Commands(_, commands) if commands.iter().all(Command::is_read))
     }
 }
 
 /// The response to each command of an operation, or the answer that its session is forgotten.
-pub type Ret = Result<Vec<Response>, NoAnswer>;
+pub(crate) type Ret = Result<Vec<Response>, NoAnswer>;
 
 /// A key's value, and the number of the command that has set its deadline.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Entry {
+pub(crate) struct Entry {
     value: Bytes,
     deadline: Option<u64>,
 }
@@ -47,7 +47,7 @@ type Values = [Option<Entry>; 2];
 /// The state is uncertain after a command of a forgotten session: that command has taken effect before its answer, or
 /// never will. So the model's state lists the possible states. The check takes much less time than if the command could
 /// still take effect at any time.
-pub struct Pair {
+pub(crate) struct Pair {
     pub keys: [Bytes; 2],
     /// Whether the history has no command of a forgotten session, so there is always a single state. Then reads change
     /// nothing, which makes the check of many overlapping reads faster.

@@ -36,7 +36,7 @@ const ABOUT_LIST: u64 = u64::MAX - 1;
 
 /// A message within a group, or between two groups.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Message {
+pub(crate) enum Message {
     Own(Own),
     Request(Request),
     Reply(Reply),
@@ -63,7 +63,7 @@ enum Waiter {
 }
 
 /// What a server starts with.
-pub struct Boot {
+pub(crate) struct Boot {
     /// The servers of its group, with their addresses. A server that is added later knows none.
     pub servers: Vec<(NodeId, String)>,
     pub settings: Settings,
@@ -75,7 +75,7 @@ pub struct Boot {
     pub shared: Rc<RefCell<Shared>>,
 }
 
-pub struct ServerWithClients {
+pub(crate) struct ServerWithClients {
     gateway: StoreGateway,
     member: Member,
     waiters: LiteMap<usize, Waiter>,
@@ -88,7 +88,7 @@ pub struct ServerWithClients {
 
 impl ServerWithClients {
     /// Starts a server. It doesn't touch `shared`: monitors boot copies of servers.
-    pub fn boot(cx: &mut Context<'_, Message>, boot: &Boot) -> Self {
+    pub(crate) fn boot(cx: &mut Context<'_, Message>, boot: &Boot) -> Self {
         let Boot { servers, settings, keys, min_results, level, shared } = boot;
         let mut store = Store::large(settings.max_data);
         for key in keys {

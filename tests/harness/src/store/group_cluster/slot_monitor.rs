@@ -11,7 +11,7 @@ use raft::Index;
 use std::ops::Range;
 
 #[derive(Default)]
-pub struct SlotMonitor {
+pub(crate) struct SlotMonitor {
     /// The state of each group after the last entry that any of its servers has applied.
     latest: LiteMap<usize, (Index, Membership)>,
     /// The groups whose machines the script has destroyed.
@@ -21,23 +21,23 @@ pub struct SlotMonitor {
 
 impl SlotMonitor {
     /// Returns the latest state of a group, or `None` while its cluster is on its own.
-    pub fn group(&self, group: usize) -> Option<&Membership> {
+    pub(crate) fn group(&self, group: usize) -> Option<&Membership> {
         self.latest.get(&group).map(|(_, it)| it)
     }
 
     /// Iterates over the groups that aren't destroyed.
-    pub fn groups(&self) -> impl Iterator<Item = (usize, &Membership)> {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = (usize, &Membership)> {
         let all = self.latest.iter().map(|(group, (_, it))| (*group, it));
         all.filter(|(group, _)| !self.destroyed.contains(group))
     }
 
     /// Returns the latest plan of these groups.
-    pub fn plan(&self) -> Option<&Plan> {
+    pub(crate) fn plan(&self) -> Option<&Plan> {
         self.groups().map(|(_, it)| it.plan()).max_by_key(|plan| plan.version)
     }
 
     /// Returns the slots whose latest keys only this group has.
-    pub fn only_at(&self, group: usize) -> Vec<Range<Slot>> {
+    pub(crate) fn only_at(&self, group: usize) -> Vec<Range<Slot>> {
         let mut only = BySlot::all(false);
         for (slots, own) in self.group(group).into_iter().flat_map(|it| it.slots().runs()) {
             only.set(slots.clone(), own.is(Phase::Serving) || own.is(Phase::Leaving));
@@ -52,7 +52,7 @@ impl SlotMonitor {
         only.runs().filter(|(_, is_only)| **is_only).map(|(slots, _)| slots).collect()
     }
 
-    pub fn after_step(&mut self, group: usize, replica: &StoreReplica) -> Outcome {
+    pub(crate) fn after_step(&mut self, group: usize, replica: &StoreReplica) -> Outcome {
         let (applied, store) = (replica.applied(), replica.service().service());
         let Some(new) = store.membership() else { return Ok(()) };
         let (index, old) = self.latest.entry(group).or_insert_with(|| (applied, new.clone()));

@@ -9,11 +9,11 @@ const COUNTERS: [&str; 2] = ["amount: ", "Integer("];
 
 /// Numbers for keys and values. Equal ones get the same number.
 #[derive(Default)]
-pub struct Hidden(BTreeMap<String, usize>);
+pub(crate) struct Hidden(BTreeMap<String, usize>);
 
 impl Hidden {
     /// Hides what clients have sent in the texts of an event.
-    pub fn hide_in_event(&mut self, event: &mut Event) {
+    pub(crate) fn hide_in_event(&mut self, event: &mut Event) {
         match event {
             Event::Deliver { message: text, .. }
             | Event::Drop { message: text, .. }
@@ -24,7 +24,7 @@ impl Hidden {
     }
 
     /// Replaces each quoted text by a number, and keeps its length. Removes the values of counters.
-    pub fn hide(&mut self, text: &mut String) {
+    pub(crate) fn hide(&mut self, text: &mut String) {
         for before in COUNTERS {
             let mut parts = text.split(before);
             let first = parts.next().unwrap_or_default().to_string();

@@ -85,7 +85,7 @@ struct Change {
 
 /// Keeps what monitors need of the steps in a recording.
 #[derive(Default)]
-pub struct Observer {
+pub(crate) struct Observer {
     changes: Vec<u8>,
     last: Option<State>,
     /// How many steps a crash can't have undone.
@@ -96,7 +96,13 @@ pub struct Observer {
 
 impl Observer {
     /// Call this after each step. `step` is its number.
-    pub fn add<S: Hosted>(&mut self, step: usize, at: Instant, server: &Replica<S>, disk: &Disk) {
+    pub(crate) fn add<S: Hosted>(
+        &mut self,
+        step: usize,
+        at: Instant,
+        server: &Replica<S>,
+        disk: &Disk,
+    ) {
         let server = server.server();
         let raft = server.raft().view().expect("the reference Raft shows its state");
         let status = server.raft().status();
@@ -166,7 +172,7 @@ struct Monitors {
 }
 
 /// Returns the first violation of a safety property, with the server and the time.
-pub fn first_violation<M: Wire>(
+pub(crate) fn first_violation<M: Wire>(
     timeline: &Timeline<M>,
     servers: usize,
 ) -> Option<(NodeId, Failure)> {

@@ -19,7 +19,7 @@ use std::time::Duration;
 const SILENCE: u64 = 1_000_000_000;
 
 /// A step of a server, and what it changed.
-pub struct Moment {
+pub(crate) struct Moment {
     pub at: Instant,
     pub event: Event,
     /// A hash of the message, if the step handled one from another server.
@@ -36,7 +36,7 @@ impl Moment {
 }
 
 /// A life of a server.
-pub struct Life<M> {
+pub(crate) struct Life<M> {
     pub node: NodeId,
     /// The time on the machine's clock when the server's own clock was at zero.
     pub clock: u64,
@@ -55,7 +55,7 @@ pub struct Life<M> {
 
 impl<M> Life<M> {
     /// Adds the next recording of the same life, without the moment that marks its beginning.
-    pub fn extend(&mut self, next: Self) {
+    pub(crate) fn extend(&mut self, next: Self) {
         self.times.1 = next.times.1;
         self.moments.extend(next.moments.into_iter().filter(|it| !is_note(&it.event, BEGINNING)));
         self.sent.extend(next.sent);
@@ -64,7 +64,7 @@ impl<M> Life<M> {
 }
 
 /// A message to another server.
-pub struct Sent<M> {
+pub(crate) struct Sent<M> {
     at: Instant,
     to: NodeId,
     hash: u64,
@@ -72,7 +72,7 @@ pub struct Sent<M> {
 }
 
 impl<M: Wire> Sent<M> {
-    pub fn new(at: Instant, to: NodeId, message: M) -> Self {
+    pub(crate) fn new(at: Instant, to: NodeId, message: M) -> Self {
         Self { at, to, hash: digest(&labgob::encode(&message)), message }
     }
 }
@@ -81,7 +81,7 @@ impl<M: Wire> Sent<M> {
 type Key = (NodeId, NodeId, u64);
 
 /// The lives of all servers, on one time line.
-pub struct Timeline<M> {
+pub(crate) struct Timeline<M> {
     /// Each life, and the time at which the server's clock was at zero.
     lives: Vec<(u64, Life<M>)>,
     end: u64,
@@ -89,7 +89,7 @@ pub struct Timeline<M> {
 
 impl<M: Wire> Timeline<M> {
     /// `lives` has the lives of each server in their order.
-    pub fn of(lives: Vec<Life<M>>) -> Self {
+    pub(crate) fn of(lives: Vec<Life<M>>) -> Self {
         let clocks = align(&lives);
         let first = |(clock, life): (&u64, &Life<M>)| clock + life.times.0.as_nanos();
         let zero = clocks.iter().zip(&lives).map(first).min().unwrap_or_default();
@@ -100,19 +100,19 @@ impl<M: Wire> Timeline<M> {
     }
 
     /// Returns the time from the first step to the last.
-    pub fn duration(&self) -> Duration {
+    pub(crate) fn duration(&self) -> Duration {
         Duration::from_nanos(self.end)
     }
 
     /// Returns what was observed in each recording of a server, with the time at which its clock was at
     /// zero.
-    pub fn observers(&self, node: NodeId) -> impl Iterator<Item = (u64, &Observer)> {
+    pub(crate) fn observers(&self, node: NodeId) -> impl Iterator<Item = (u64, &Observer)> {
         let lives = self.lives.iter().filter(move |(_, life)| life.node == node);
         lives.flat_map(|(zero, life)| life.observers.iter().map(|observer| (*zero, observer)))
     }
 
     /// Returns the trace of a period, and the states of the servers.
-    pub fn into_records(self, period: &Range<Duration>) -> (Vec<Record>, Vec<StateChange>) {
+    pub(crate) fn into_records(self, period: &Range<Duration>) -> (Vec<Record>, Vec<StateChange>) {
         let period =
             period.start.as_nanos() as u64..period.end.as_nanos().min(u64::MAX.into()) as u64;
         let mut unread: BTreeMap<Key, Vec<(u64, M)>> = BTreeMap::new();

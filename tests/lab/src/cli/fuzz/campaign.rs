@@ -25,7 +25,7 @@ type Stopwatch = std::time::Instant;
 
 /// Which seeds to run.
 #[derive(Clone, Debug)]
-pub enum SeedChoice {
+pub(crate) enum SeedChoice {
     /// All seeds of a range.
     Range(Range<u64>),
     /// As many seeds, from 0 on, as can be run in this time.
@@ -34,7 +34,7 @@ pub enum SeedChoice {
 
 /// The fuzz cases to run, and how to run them.
 #[derive(Clone)]
-pub struct Campaign {
+pub(crate) struct Campaign {
     pub catalogue: Catalogue,
     pub systems: Vec<Subject>,
     pub seeds: SeedChoice,
@@ -48,7 +48,7 @@ pub struct Campaign {
 /// The figures of several cases of one system, added up.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Figures {
+pub(crate) struct Figures {
     #[serde(rename = "trials")] // Other programs read this name.
     pub cases: u64,
     pub failed: u64,
@@ -68,11 +68,11 @@ mod hexadecimal {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
     #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde prescribes the signature")]
-    pub fn serialize<S: Serializer>(number: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(number: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&format!("{number:016x}"))
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
         let text = String::deserialize(deserializer)?;
         u64::from_str_radix(&text, 16).map_err(D::Error::custom)
     }
@@ -98,7 +98,7 @@ impl Figures {
         }
     }
 
-    pub fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         self.cases += other.cases;
         self.failed += other.failed;
         self.simulated_seconds += other.simulated_seconds;
@@ -111,14 +111,14 @@ impl Figures {
         }
     }
 
-    pub fn messages_per_cpu_second(&self) -> u64 {
+    pub(crate) fn messages_per_cpu_second(&self) -> u64 {
         #[allow(clippy::cast_sign_loss, reason = "neither is negative")]
         let rate = (self.messages as f64 / self.cpu_seconds.max(1e-9)) as u64;
         rate
     }
 
     /// Adds the figures of all systems.
-    pub fn total(figures: &BTreeMap<Subject, Self>) -> Self {
+    pub(crate) fn total(figures: &BTreeMap<Subject, Self>) -> Self {
         let mut total = Self::default();
         figures.values().cloned().for_each(|figures| total.add(figures));
         total
@@ -127,14 +127,14 @@ impl Figures {
 
 /// A case that failed.
 #[derive(Clone, Debug)]
-pub struct Found {
+pub(crate) struct Found {
     pub system: Subject,
     pub seed: u64,
     pub failure: Failure,
 }
 
 /// The results of a campaign so far.
-pub struct Results {
+pub(crate) struct Results {
     pub figures: BTreeMap<Subject, Figures>,
     pub found: Vec<Found>,
     /// The seeds of the campaign. With a time limit, only the seeds that have been run.
@@ -146,7 +146,7 @@ pub struct Results {
 }
 
 impl Results {
-    pub fn new(campaign: &Campaign) -> Self {
+    pub(crate) fn new(campaign: &Campaign) -> Self {
         let figures = campaign.systems.iter().map(|system| (*system, Figures::default()));
         let seeds = match &campaign.seeds {
             SeedChoice::Range(range) => range.clone(),
@@ -210,7 +210,7 @@ impl Campaign {
     }
 
     /// Runs the campaign. Calls `report` with intermediate results. If `report` fails, the campaign ends.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         visible: bool,
         mut report: impl FnMut(&Results) -> Result<(), Stop>,
@@ -263,7 +263,7 @@ fn in_short(results: &Results) -> String {
 }
 
 /// Returns a progress bar that counts cases. `cases` is `None` if their number is unknown.
-pub fn progress(cases: Option<u64>, visible: bool) -> ProgressBar {
+pub(crate) fn progress(cases: Option<u64>, visible: bool) -> ProgressBar {
     let template = match cases {
         Some(_) => "{elapsed:>4} [{bar:20}] {human_pos} of {human_len} cases, {eta} left; {msg}",
         None => "{elapsed:>4} {human_pos} cases; {msg}",

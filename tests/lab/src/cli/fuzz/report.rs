@@ -16,7 +16,7 @@ use std::time::Duration;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a field of the JSON file")]
-pub struct CampaignReport {
+pub(crate) struct CampaignReport {
     /// The first seed, and the last seed plus one.
     seeds: (u64, u64),
     /// Whether the campaign had a time limit instead of a range of seeds.
@@ -38,7 +38,7 @@ pub struct CampaignReport {
 /// A failing case.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ReportedFailure {
+pub(crate) struct ReportedFailure {
     system: Subject,
     seed: u64,
     reason: String,
@@ -48,7 +48,7 @@ pub struct ReportedFailure {
 }
 
 impl ReportedFailure {
-    pub fn new(found: &Found, case: &AnyCase, path: &Path) -> Self {
+    pub(crate) fn new(found: &Found, case: &AnyCase, path: &Path) -> Self {
         Self {
             system: found.system,
             seed: found.seed,
@@ -61,7 +61,7 @@ impl ReportedFailure {
 
 impl CampaignReport {
     /// Creates the report of an unfinished campaign, whose failures are not shrunk.
-    pub fn partial(campaign: &Campaign, results: &Results) -> Self {
+    pub(crate) fn partial(campaign: &Campaign, results: &Results) -> Self {
         let failures = results.found.iter().map(|found| {
             let case = AnyCase::draw_for(&campaign.catalogue, found.system, found.seed);
             ReportedFailure::new(found, &case, Path::new(""))
@@ -69,7 +69,11 @@ impl CampaignReport {
         Self { complete: false, ..Self::new(campaign, results, failures.collect()) }
     }
 
-    pub fn new(campaign: &Campaign, results: &Results, failures: Vec<ReportedFailure>) -> Self {
+    pub(crate) fn new(
+        campaign: &Campaign,
+        results: &Results,
+        failures: Vec<ReportedFailure>,
+    ) -> Self {
         Self {
             seeds: (results.seeds.start, results.seeds.end),
             open_ended: matches!(campaign.seeds, SeedChoice::For(_)),
@@ -84,7 +88,7 @@ impl CampaignReport {
     }
 
     /// Replaces the file in one step. A device or a pipe can't be replaced, so it gets only the complete report.
-    pub fn write(&self, path: &Path) -> Result<(), Stop> {
+    pub(crate) fn write(&self, path: &Path) -> Result<(), Stop> {
         let text = serde_json::to_string_pretty(self).expect("all keys are text") + "\n";
         let write = || match replacement(path)? {
             Some((temporary, target)) => {
@@ -162,7 +166,7 @@ impl CampaignReport {
 }
 
 /// Prints how often each rare event occurred, and the totals. Returns the exit status.
-pub fn conclude(report: &CampaignReport, console: &mut Console<'_>) -> Result<u8, Stop> {
+pub(crate) fn conclude(report: &CampaignReport, console: &mut Console<'_>) -> Result<u8, Stop> {
     let out = &mut console.out;
     let mut never = 0;
     if report.has_events {
@@ -212,7 +216,7 @@ pub fn conclude(report: &CampaignReport, console: &mut Console<'_>) -> Result<u8
 }
 
 /// Combines the files that the parts of a campaign have written, and prints the total.
-pub fn merge(arguments: &MergeArguments, console: &mut Console<'_>) -> Result<u8, Stop> {
+pub(crate) fn merge(arguments: &MergeArguments, console: &mut Console<'_>) -> Result<u8, Stop> {
     let mut reports =
         arguments.files.iter().map(|path| CampaignReport::read(path).map(|it| (path, it)));
     let (_, mut whole) = reports.next().expect("the parser demands a file")?;

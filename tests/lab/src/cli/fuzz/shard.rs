@@ -6,19 +6,19 @@ use std::str::FromStr;
 
 /// One part of the seeds: every `of`-th seed, starting with `number`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shard {
+pub(crate) struct Shard {
     pub number: u64,
     pub of: u64,
 }
 
 impl Shard {
     /// All seeds.
-    pub const ALL: Self = Self { number: 0, of: 1 };
+    pub(crate) const ALL: Self = Self { number: 0, of: 1 };
 
     /// Returns the part for this process in a job array of Slurm, Kubernetes or GitHub Actions, or [`ALL`](Self::ALL)
     /// outside of a job array. The environment must have the job's index and the number of jobs. Kubernetes sets only
     /// the index and GitHub sets neither: docs/learn/FUZZING.md shows how to set them.
-    pub fn from_environment(get: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
+    pub(crate) fn from_environment(get: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
         let number = |name: &str| -> Result<Option<u64>, String> {
             let Some(text) = get(name) else { return Ok(None) };
             let number = text.trim().parse();
@@ -50,17 +50,17 @@ impl Shard {
     }
 
     /// The maximum number of parts.
-    pub const MOST: u64 = 1_000_000;
+    pub(crate) const MOST: u64 = 1_000_000;
 
     /// Returns the seed at an index among those seeds of this part that are at least `first`. Returns `None` if it
     /// exceeds `u64`.
-    pub fn seed(self, first: u64, index: u64) -> Option<u64> {
+    pub(crate) fn seed(self, first: u64, index: u64) -> Option<u64> {
         let offset = (self.number + self.of - first % self.of) % self.of;
         first.checked_add(offset)?.checked_add(index.checked_mul(self.of)?)
     }
 
     /// Returns how many seeds below `seed` are in this part.
-    pub fn seeds_below(self, seed: u64) -> u64 {
+    pub(crate) fn seeds_below(self, seed: u64) -> u64 {
         seed.saturating_sub(self.number).div_ceil(self.of)
     }
 }

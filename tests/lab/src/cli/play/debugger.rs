@@ -36,7 +36,7 @@ use worker::{Job, Workers};
 /// With a fixed port, an open page also works after the program has been started again.
 const PORT: u16 = 6824;
 
-pub fn run(
+pub(crate) fn run(
     catalogue: &Catalogue,
     raft: RaftImpl,
     arguments: &Arguments,

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Recordings are at most this many folders deep.
 const DEPTH: usize = 3;
 
-pub fn replay(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, Stop> {
+pub(crate) fn replay(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, Stop> {
     let refused = [
         arguments.seed.map(|_| "--seed"),
         arguments.history.as_ref().map(|_| "--history"),

@@ -9,7 +9,7 @@ use linearizability::KvOp;
 use shardkv::shard_of;
 use std::rc::Rc;
 
-pub const KV: Subject<KvCluster> = Subject {
+pub(crate) const KV: Subject<KvCluster> = Subject {
     runs: 100,
     max_raft_states: &[None, Some(300), Some(1_000)],
     dimensions: &[Outage, Clerks, Keys, Calls(Kind::Get)],

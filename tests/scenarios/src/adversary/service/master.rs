@@ -12,7 +12,7 @@ use shardmaster::{ConfigNum, Gid, Op, Reply, Shard};
 use std::cell::RefCell;
 use std::rc::Rc;
 
-pub const MASTER: Subject<ShardCluster> = Subject {
+pub(crate) const MASTER: Subject<ShardCluster> = Subject {
     runs: 6,
     max_raft_states: &[None],
     dimensions: &[Outage, Clerks, Calls(Kind::Put)],

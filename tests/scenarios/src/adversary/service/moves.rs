@@ -13,7 +13,7 @@ use kvsrv::shards::{Config, GroupReply, shard_of};
 use std::cell::Cell;
 use std::rc::Rc;
 
-pub const MOVES: Subject<KvsrvCluster> = Subject {
+pub(crate) const MOVES: Subject<KvsrvCluster> = Subject {
     runs: 20,
     max_raft_states: &[None, Some(300), Some(300), Some(1_000)],
     dimensions: &[Outage, Configurations, Clerks, Keys],

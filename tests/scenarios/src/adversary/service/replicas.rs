@@ -9,7 +9,7 @@ use kvsrv::{Op, Reply};
 use std::cell::RefCell;
 use std::rc::Rc;
 
-pub const REPLICAS: Subject<KvsrvCluster> = Subject {
+pub(crate) const REPLICAS: Subject<KvsrvCluster> = Subject {
     runs: 19,
     max_raft_states: &[None, Some(300), Some(1_000)],
     dimensions: &[Outage, Clerks, Keys, Calls(Kind::Get)],
@@ -26,7 +26,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    pub fn new(lab: &KvsrvLab, load: &Rc<Load>) -> Self {
+    pub(crate) fn new(lab: &KvsrvLab, load: &Rc<Load>) -> Self {
         Self { lab: lab.clone(), load: Rc::clone(load), versions: Rc::default() }
     }
 

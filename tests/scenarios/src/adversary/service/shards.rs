@@ -12,7 +12,7 @@ use shardkv::shard_of;
 use shardmaster::{Gid, Op, Shard};
 use std::rc::Rc;
 
-pub const SHARDS: Subject<ShardCluster> = Subject {
+pub(crate) const SHARDS: Subject<ShardCluster> = Subject {
     runs: 40,
     max_raft_states: &[None, Some(1), Some(1_000), Some(1_000)],
     dimensions: &[Outage, Configurations, Clerks, Keys],

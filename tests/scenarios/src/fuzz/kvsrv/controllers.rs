@@ -17,7 +17,11 @@ const MAX_CONTROLLERS: usize = 4;
 
 /// Starts controllers until told to stop, without waiting for them. Some crash, and the messages of some are held back. Then
 /// lets a last one recover, and checks the groups.
-pub async fn control(lab: KvsrvLab, is_ready: Rc<Cell<bool>>, stop: Rc<Cell<bool>>) -> Outcome {
+pub(crate) async fn control(
+    lab: KvsrvLab,
+    is_ready: Rc<Cell<bool>>,
+    stop: Rc<Cell<bool>>,
+) -> Outcome {
     lab.controller().init(Config::first(lab.servers())).await;
     is_ready.set(true);
     let early = lab.client();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// Changes that make a network simpler. The first change resets all settings, and each of the
 /// others resets some.
-pub const SIMPLER_NETWORKS: [fn(&mut Network); 4] = [
+pub(crate) const SIMPLER_NETWORKS: [fn(&mut Network); 4] = [
     |network| *network = Network::reliable(),
     |network| {
         let Network { request_delay, request_loss, reply_loss, .. } = Network::reliable();
@@ -21,7 +21,7 @@ pub const SIMPLER_NETWORKS: [fn(&mut Network); 4] = [
 ];
 
 /// Ends the phase with faults earlier, and removes later faults.
-pub fn end_at(case: &mut FuzzCase, fault_phase_ms: u64) {
+pub(crate) fn end_at(case: &mut FuzzCase, fault_phase_ms: u64) {
     case.fault_phase_ms = fault_phase_ms;
     let end = SimTime::ZERO + case.fault_phase();
     case.faults.0.retain(|(at, _)| *at <= end);
@@ -29,7 +29,7 @@ pub fn end_at(case: &mut FuzzCase, fault_phase_ms: u64) {
 
 /// Shortens the time between a line of the fault plan and the previous line by `1 / parts`. All
 /// later lines get earlier by the same time.
-pub fn shorten_gap(case: &mut FuzzCase, index: usize, parts: u32) {
+pub(crate) fn shorten_gap(case: &mut FuzzCase, index: usize, parts: u32) {
     let Some(&(at, _)) = case.faults.0.get(index) else { return };
     let before = index.checked_sub(1).map_or(SimTime::ZERO, |it| case.faults.0[it].0);
     let gap = at.since(before) / parts;
@@ -42,7 +42,7 @@ pub fn shorten_gap(case: &mut FuzzCase, index: usize, parts: u32) {
 }
 
 /// Rounds down the times of these lines of the fault plan to a multiple of `unit`.
-pub fn round_down(case: &mut FuzzCase, unit: Duration, indexes: Range<usize>) {
+pub(crate) fn round_down(case: &mut FuzzCase, unit: Duration, indexes: Range<usize>) {
     let unit = unit.as_nanos() as u64;
     for (_, (at, _)) in case.faults.0.iter_mut().enumerate().filter(|(at, _)| indexes.contains(at))
     {
@@ -53,7 +53,7 @@ pub fn round_down(case: &mut FuzzCase, unit: Duration, indexes: Range<usize>) {
 
 /// Removes some servers from each cluster: those at the positions for which `keep` returns false.
 /// Renumbers the other servers, also in the faults.
-pub fn keep_servers(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
+pub(crate) fn keep_servers(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
     // From the last cluster on, so that the earlier ones still have their numbers.
     for cluster in (0..case.clusters()).rev() {
         keep_members(case, cluster * case.servers, 1, case.servers, keep);
@@ -62,14 +62,14 @@ pub fn keep_servers(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
 }
 
 /// Removes the groups for which `keep` returns false.
-pub fn keep_groups(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
+pub(crate) fn keep_groups(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
     let (first, size, groups) = (case.servers, case.servers, case.groups);
     keep_members(case, first, size, groups, keep);
     case.groups = (0..groups).filter(|group| keep(*group)).count();
 }
 
 /// Removes the clients for which `keep` returns false.
-pub fn keep_clients(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
+pub(crate) fn keep_clients(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
     let (first, clients) = (case.clusters() * case.servers, case.clients);
     keep_members(case, first, 1, clients, keep);
     case.clients = (0..clients).filter(|client| keep(*client)).count();

@@ -16,7 +16,7 @@ pub(super) const LAST_OPERATIONS: u64 = 40;
 
 /// Tells a client when to stop, and how long to pause between operations.
 #[derive(Clone)]
-pub struct Pace {
+pub(crate) struct Pace {
     pub stop: Rc<Cell<bool>>,
     /// The largest number of rounds.
     pub rounds: u64,
@@ -26,7 +26,7 @@ pub struct Pace {
 
 impl Pace {
     /// Pauses, and returns whether there is another round.
-    pub async fn goes_on(&mut self, lab: &KvsrvLab) -> bool {
+    pub(crate) async fn goes_on(&mut self, lab: &KvsrvLab) -> bool {
         lab.sleep(Duration::from_micros(lab.below(self.pause_ms * 2_000 + 1))).await;
         let goes_on = self.rounds > 0 && !self.stop.get();
         self.rounds -= u64::from(goes_on);
@@ -35,11 +35,11 @@ impl Pace {
 }
 
 /// Clients that run until they are told to stop.
-pub struct Workers<T>(Background<Outcome<T>>);
+pub(crate) struct Workers<T>(Background<Outcome<T>>);
 
 impl<T: 'static> Workers<T> {
     /// Starts this many new clients.
-    pub fn start<F: Future<Output = Outcome<T>> + 'static>(
+    pub(crate) fn start<F: Future<Output = Outcome<T>> + 'static>(
         lab: &KvsrvLab,
         (clients, pause_ms): (usize, u64),
         work: impl Fn(KvsrvLab, Client, Pace) -> F,
@@ -51,7 +51,7 @@ impl<T: 'static> Workers<T> {
     }
 
     /// Stops the clients, and returns their results. They may wait for each other, so the limit counts from the latest one to end.
-    pub async fn stop(self, lab: &KvsrvLab) -> Outcome<Vec<T>> {
+    pub(crate) async fn stop(self, lab: &KvsrvLab) -> Outcome<Vec<T>> {
         while let running @ 1.. = self.0.still_running() {
             ensure!(
                 lab.poll(10, LAST_OPERATIONS * 1_000, || self.0.still_running() < running).await,
@@ -65,19 +65,19 @@ impl<T: 'static> Workers<T> {
 
 /// How many puts of a client have returned [`Reply::Ok`], and how many [`Reply::Maybe`].
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Puts {
+pub(crate) struct Puts {
     pub ok: u64,
     pub maybe: u64,
 }
 
 impl Puts {
-    pub fn sum(all: &[Self]) -> Self {
+    pub(crate) fn sum(all: &[Self]) -> Self {
         Self { ok: all.iter().map(|it| it.ok).sum(), maybe: all.iter().map(|it| it.maybe).sum() }
     }
 }
 
 /// Reads a random key and writes it with the version that it has read, again and again (`OnePut` in the Go suite).
-pub async fn compete(
+pub(crate) async fn compete(
     lab: KvsrvLab,
     client: Client,
     mut pace: Pace,
@@ -111,15 +111,15 @@ pub(super) fn competitors(lab: &KvsrvLab, load: (usize, u64), keys: &[String]) -
 }
 
 /// Returns the keys `k0`, `k1` and so on.
-pub fn keys(count: usize) -> Vec<String> {
+pub(crate) fn keys(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("k{number}")).collect()
 }
 
 /// The node of the client that holds a lock.
-pub type Holder = Rc<Cell<Option<NodeId>>>;
+pub(crate) type Holder = Rc<Cell<Option<NodeId>>>;
 
 /// Acquires a lock, holds it and releases it, again and again. Returns how often it has held the lock.
-pub async fn use_lock(
+pub(crate) async fn use_lock(
     lab: KvsrvLab,
     client: Client,
     mut pace: Pace,

@@ -10,16 +10,16 @@ use kvsrv::shards::{Config, Gid, GroupReply, Shard, all_shards, shard_of};
 
 /// How long a change of the configuration may take, in seconds. It is up to forty calls in a row. With the longest timeout that the
 /// chapter allows, each costs about a second on the unreliable network.
-pub const CHANGE: u64 = 90;
+pub(crate) const CHANGE: u64 = 90;
 
 /// The length of values that are larger than all else that a group keeps.
-pub const LARGE: usize = 1_400;
+pub(crate) const LARGE: usize = 1_400;
 
 /// By how many bytes a move may enlarge the groups. That is less than a compressed [`LARGE`] value.
 const MAX_GROWTH: usize = 1_000;
 
 /// A store with one key in each shard that only the script writes.
-pub struct Sharded {
+pub(crate) struct Sharded {
     pub lab: KvsrvLab,
     /// The current configuration.
     pub config: Config,
@@ -35,7 +35,7 @@ pub struct Sharded {
 
 impl Sharded {
     /// Stores the first configuration, and writes the keys.
-    pub async fn start(lab: &KvsrvLab, value_bytes: usize) -> Outcome<Self> {
+    pub(crate) async fn start(lab: &KvsrvLab, value_bytes: usize) -> Outcome<Self> {
         let config = Config::first(lab.servers());
         lab.controller().init(config.clone()).await;
         let keys = all_shards().map(|shard| KvsrvLab::key_in(shard, 0)).collect();
@@ -48,7 +48,7 @@ impl Sharded {
     }
 
     /// Starts clients that compete for another key of each shard.
-    pub fn competitors(&self, clients: usize) -> Workers<Puts> {
+    pub(crate) fn competitors(&self, clients: usize) -> Workers<Puts> {
         let keys: Vec<String> = all_shards().map(|shard| KvsrvLab::key_in(shard, 1)).collect();
         competitors(&self.lab, (clients, clients as u64 * 40), &keys)
     }
@@ -59,7 +59,7 @@ impl Sharded {
     }
 
     /// Gives each key a new value.
-    pub async fn write_keys(&mut self) -> Outcome {
+    pub(crate) async fn write_keys(&mut self) -> Outcome {
         for key in &self.keys {
             self.client.write(key, &self.value(key, self.version + 1), self.version).await?;
         }
@@ -68,7 +68,7 @@ impl Sharded {
     }
 
     /// Starts to read the keys of some shards, one after the other.
-    pub fn read(&self, client: &Client, is_read: impl Fn(Shard) -> bool) -> Task<Outcome> {
+    pub(crate) fn read(&self, client: &Client, is_read: impl Fn(Shard) -> bool) -> Task<Outcome> {
         let keys = self.keys.iter().filter(|key| is_read(shard_of(key)));
         let pairs: Vec<_> = keys.map(|key| (key.clone(), self.value(key, self.version))).collect();
         let (client, version) = (client.clone(), self.version);
@@ -81,7 +81,7 @@ impl Sharded {
     }
 
     /// Reads all keys through the clerk, and one of each group directly. A clerk could keep them elsewhere.
-    pub async fn check_keys(&self) -> Outcome {
+    pub(crate) async fn check_keys(&self) -> Outcome {
         self.lab.within(CHANGE, "a get of each key", self.read(&self.client, |_| true)).await??;
         for &gid in self.config.groups.keys() {
             let is_owned = |key: &&String| self.config.owner(shard_of(key)) == gid;
@@ -103,7 +103,7 @@ impl Sharded {
     }
 
     /// Waits for the followers, and returns the size of the states of all groups.
-    pub async fn size(&self) -> usize {
+    pub(crate) async fn size(&self) -> usize {
         let lab = &self.lab;
         lab.sleep_ms(500).await;
         let largest = |gid| lab.group(gid).into_iter().map(|it| lab.state(it).len()).max();
@@ -111,7 +111,7 @@ impl Sharded {
     }
 
     /// Fails if the [size](Self::size) has grown by a [`LARGE`] value, so that two groups keep the same shard.
-    pub async fn check_size(&self, before: usize) -> Outcome {
+    pub(crate) async fn check_size(&self, before: usize) -> Outcome {
         let after = self.size().await;
         ensure!(
             after < before + MAX_GROWTH,
@@ -122,18 +122,18 @@ impl Sharded {
     }
 
     /// Returns the next configuration, in which a group joins if it isn't a member, and otherwise leaves.
-    pub fn toggled(&self, gid: Gid) -> Config {
+    pub(crate) fn toggled(&self, gid: Gid) -> Config {
         toggled(&self.lab, &self.config, gid)
     }
 
     /// Lets a controller begin a change.
-    pub fn begin(&self, mut controller: ControllerHandle, config: &Config) -> Task<()> {
+    pub(crate) fn begin(&self, mut controller: ControllerHandle, config: &Config) -> Task<()> {
         let config = config.clone();
         self.lab.spawn(async move { controller.change_to(config).await })
     }
 
     /// Fails unless a query returns this configuration.
-    pub async fn reached(&mut self, config: Config) -> Outcome {
+    pub(crate) async fn reached(&mut self, config: Config) -> Outcome {
         let found = self.lab.controller().query().await?;
         ensure!(
             found == config,
@@ -145,7 +145,7 @@ impl Sharded {
     }
 
     /// Lets a group join if it isn't a member, and otherwise leave.
-    pub async fn toggle(&mut self, gid: Gid) -> Outcome {
+    pub(crate) async fn toggle(&mut self, gid: Gid) -> Outcome {
         let next = self.toggled(gid);
         let change = self.begin(self.lab.controller(), &next);
         self.lab.within(CHANGE, "a change of the configuration", change).await?;
@@ -153,7 +153,7 @@ impl Sharded {
     }
 
     /// Lets this many new groups join, one after the other.
-    pub async fn join(&mut self, groups: usize) -> Outcome<Vec<Gid>> {
+    pub(crate) async fn join(&mut self, groups: usize) -> Outcome<Vec<Gid>> {
         let mut gids = Vec::new();
         for _ in 0..groups {
             let gid = self.lab.add_group();
@@ -164,7 +164,7 @@ impl Sharded {
     }
 
     /// Lets a group leave, and switches it off.
-    pub async fn leave(&mut self, gid: Gid) -> Outcome {
+    pub(crate) async fn leave(&mut self, gid: Gid) -> Outcome {
         self.toggle(gid).await?;
         self.lab.shut_down(&self.lab.group(gid));
         Ok(())
@@ -172,7 +172,7 @@ impl Sharded {
 
     /// Shuts a group down. Checks that the keys of the others can be read, and its own only when it is back
     /// (`checkShutdownSharding` in the Go suite).
-    pub async fn check_shutdown(&self, gid: Gid) -> Outcome {
+    pub(crate) async fn check_shutdown(&self, gid: Gid) -> Outcome {
         let (lab, is_down) = (&self.lab, |shard| self.config.owner(shard) == gid);
         lab.shut_down(&lab.group(gid));
         let own = self.read(&lab.client(), is_down);
@@ -189,7 +189,7 @@ impl Sharded {
 
     /// Lets a controller begin a change, and stops it at a random moment after its first request to a group. Its messages are
     /// held back from then on. Returns it, and its task.
-    pub async fn interrupt(&self, config: &Config) -> Outcome<Stalled> {
+    pub(crate) async fn interrupt(&self, config: &Config) -> Outcome<Stalled> {
         let (lab, controller) = (&self.lab, self.lab.controller());
         let (id, change) = (controller.id, self.begin(controller, config));
         let servers: Vec<_> = lab.gids().into_iter().flat_map(|gid| lab.group(gid)).collect();
@@ -208,7 +208,7 @@ impl Sharded {
     }
 
     /// Lets a new controller complete the change to this configuration.
-    pub async fn recover(&mut self, config: Config) -> Outcome {
+    pub(crate) async fn recover(&mut self, config: Config) -> Outcome {
         let mut controller = self.lab.controller();
         let recovery = self.lab.spawn(async move { controller.recover().await });
         self.lab.within(CHANGE, "the recovery of a new controller", recovery).await?;
@@ -217,7 +217,7 @@ impl Sharded {
 }
 
 /// A controller whose messages are held back.
-pub struct Stalled {
+pub(crate) struct Stalled {
     pub id: labrpc::NodeId,
     receivers: Vec<labrpc::NodeId>,
     change: Task<()>,
@@ -225,14 +225,14 @@ pub struct Stalled {
 
 impl Stalled {
     /// Delivers the messages, and waits until the controller's change has ended.
-    pub async fn resume(self, lab: &KvsrvLab) -> Outcome {
+    pub(crate) async fn resume(self, lab: &KvsrvLab) -> Outcome {
         lab.world(|world| self.receivers.iter().for_each(|&to| world.unclog(self.id, to)));
         lab.within(CHANGE, "the change of a controller that was overtaken", self.change).await
     }
 }
 
 /// Returns the configuration after `config`, in which a group joins if it isn't a member, and otherwise leaves.
-pub fn toggled(lab: &KvsrvLab, config: &Config, gid: Gid) -> Config {
+pub(crate) fn toggled(lab: &KvsrvLab, config: &Config, gid: Gid) -> Config {
     if config.groups.contains_key(&gid) {
         config.without(gid)
     } else {

@@ -30,13 +30,13 @@ pub(super) fn twice(ms: u64) -> Network {
 
 impl ControlledCluster {
     /// Takes control of a cluster. Durability is checked after every step.
-    pub fn new(lab: RaftLab) -> Self {
+    pub(crate) fn new(lab: RaftLab) -> Self {
         lab.check_durability_every_step();
         Self::sampled(lab)
     }
 
     /// Takes control of a cluster, and waits until all servers have applied a first command.
-    pub async fn start(lab: &RaftLab) -> Outcome<Self> {
+    pub(crate) async fn start(lab: &RaftLab) -> Outcome<Self> {
         let cluster = Self::new(lab.clone());
         lab.one("first", lab.servers(), Retry::Yes).await?;
         Ok(cluster)
@@ -44,12 +44,12 @@ impl ControlledCluster {
 
     /// Like [`new`](Self::new), but checks durability only after a sample of the steps. Meant for
     /// scenarios with thousands of entries.
-    pub fn sampled(lab: RaftLab) -> Self {
+    pub(crate) fn sampled(lab: RaftLab) -> Self {
         Self { lab, slowed_down: RefCell::default() }
     }
 
     /// Ends a script that needs a server to raise its term alone, if the Raft has pre-vote.
-    pub fn skip_with_pre_vote(&self) -> Outcome {
+    pub(crate) fn skip_with_pre_vote(&self) -> Outcome {
         let has_pre_vote = self.lab.adapts_to(Freedom::PreVote);
         ensure!(!has_pre_vote, Skipped::PreVote, "a server that is cut off keeps its term");
         Ok(())
@@ -57,7 +57,7 @@ impl ControlledCluster {
 
     /// Connects these pairs of servers, in both directions, and cuts all other links. Resets all
     /// clocks.
-    pub fn connect_only(&self, pairs: &[(usize, usize)]) {
+    pub(crate) fn connect_only(&self, pairs: &[(usize, usize)]) {
         let n = self.lab.servers();
         self.lab.world(|world| {
             for from in 0..n {
@@ -76,7 +76,7 @@ impl ControlledCluster {
 
     /// Makes the clocks of these servers run at a tenth of their speed, so that none of them
     /// campaigns. The clocks are reset when the links change.
-    pub fn slow_down(&self, servers: &[usize]) {
+    pub(crate) fn slow_down(&self, servers: &[usize]) {
         self.reset_clocks();
         self.lab.world(|world| {
             for &server in servers {
@@ -86,26 +86,26 @@ impl ControlledCluster {
         *self.slowed_down.borrow_mut() = servers.to_vec();
     }
 
-    pub fn reset_clocks(&self) {
+    pub(crate) fn reset_clocks(&self) {
         for server in self.slowed_down.take() {
             self.lab.world(|world| world.set_drift(id(server), 0));
         }
     }
 
-    pub fn connect_all(&self) {
+    pub(crate) fn connect_all(&self) {
         let n = self.lab.servers();
         let pairs: Vec<_> = (0..n).flat_map(|a| (0..n).map(move |b| (a, b))).collect();
         self.connect_only(&pairs);
     }
 
     /// Connects `hub` with each of `others`, and cuts all other links.
-    pub fn connect_star(&self, hub: usize, others: &[usize]) {
+    pub(crate) fn connect_star(&self, hub: usize, others: &[usize]) {
         self.connect_only(&others.iter().map(|&other| (hub, other)).collect::<Vec<_>>());
     }
 
     /// Makes a server the leader with the votes of `voters`. The voters can reach only this server,
     /// and stay [slowed down](Self::slow_down) until links change.
-    pub async fn elect(&self, leader: usize, voters: &[usize]) -> Outcome<Term> {
+    pub(crate) async fn elect(&self, leader: usize, voters: &[usize]) -> Outcome<Term> {
         if !self.try_elect(leader, voters).await {
             let property = self.lab.or_unreached(NoProgress::Election);
             fail!(property, "n{leader} did not get the votes of {voters:?} in 20 s");
@@ -114,7 +114,11 @@ impl ControlledCluster {
     }
 
     /// Like [`elect`](Self::elect), but also waits until all voters are in the leader's term.
-    pub async fn elect_with_followers(&self, leader: usize, voters: &[usize]) -> Outcome<Term> {
+    pub(crate) async fn elect_with_followers(
+        &self,
+        leader: usize,
+        voters: &[usize],
+    ) -> Outcome<Term> {
         let term = self.elect(leader, voters).await?;
         let all_follow = || voters.iter().all(|&voter| self.status_of(voter).term >= term);
         self.wait_until("all servers learn of the leader's term", all_follow).await?;
@@ -123,7 +127,7 @@ impl ControlledCluster {
 
     /// Like [`elect`](Self::elect), but the servers that are cut off are slowed down too. Otherwise
     /// one of them may campaign past the leader's term, and depose it when the links change.
-    pub async fn elect_unopposed(&self, leader: usize, voters: &[usize]) -> Outcome {
+    pub(crate) async fn elect_unopposed(&self, leader: usize, voters: &[usize]) -> Outcome {
         let others: Vec<_> = (0..self.lab.servers()).filter(|&server| server != leader).collect();
         let has_won = self.try_elect_while_slow(leader, voters, &others).await;
         ensure!(
@@ -134,7 +138,7 @@ impl ControlledCluster {
         Ok(())
     }
 
-    pub async fn try_elect(&self, leader: usize, voters: &[usize]) -> bool {
+    pub(crate) async fn try_elect(&self, leader: usize, voters: &[usize]) -> bool {
         self.try_elect_while_slow(leader, voters, voters).await
     }
 
@@ -164,12 +168,12 @@ impl ControlledCluster {
         false
     }
 
-    pub fn status_of(&self, server: usize) -> raft::Status {
+    pub(crate) fn status_of(&self, server: usize) -> raft::Status {
         self.lab.status(server).expect("the scenario uses only servers that are up")
     }
 
     /// Submits a command to a leader, which must accept it.
-    pub fn propose(&self, leader: usize, command: impl AsRef<[u8]>) -> Outcome<Index> {
+    pub(crate) fn propose(&self, leader: usize, command: impl AsRef<[u8]>) -> Outcome<Index> {
         match self.lab.start(leader, command.as_ref()) {
             Some(id) => Ok(id.index),
             None => fail!(
@@ -181,7 +185,12 @@ impl ControlledCluster {
     }
 
     /// Submits commands to a leader, and waits until they are the last entries of `follower`.
-    pub async fn replicate(&self, leader: usize, follower: usize, commands: &[&str]) -> Outcome {
+    pub(crate) async fn replicate(
+        &self,
+        leader: usize,
+        follower: usize,
+        commands: &[&str],
+    ) -> Outcome {
         let mut last = Index::BEFORE_FIRST;
         for command in commands {
             last = self.propose(leader, command)?;
@@ -190,7 +199,7 @@ impl ControlledCluster {
     }
 
     /// Waits until the last entry of a server has this index.
-    pub async fn wait_for_log_end(&self, server: usize, index: Index) -> Outcome {
+    pub(crate) async fn wait_for_log_end(&self, server: usize, index: Index) -> Outcome {
         let last = || self.status_of(server).last;
         // An election that the script hasn't planned can add a no-op.
         let is_past = || self.lab.has_used(Freedom::NoOp) && self.status_of(server).commit > index;
@@ -205,7 +214,11 @@ impl ControlledCluster {
     }
 
     /// Waits until `has_occurred` returns true. Fails after 10 s, and names the missing `event`.
-    pub async fn wait_until(&self, event: &str, has_occurred: impl FnMut() -> bool) -> Outcome {
+    pub(crate) async fn wait_until(
+        &self,
+        event: &str,
+        has_occurred: impl FnMut() -> bool,
+    ) -> Outcome {
         let is_in_time = self.lab.poll(10, 10_000, has_occurred).await;
         let property = self.lab.or_unreached(NoProgress::Progress);
         ensure!(is_in_time, property, "this did not happen within 10 s: {event}");
@@ -214,7 +227,7 @@ impl ControlledCluster {
 
     /// Fails if a server has committed an entry after `index`. The error message gives the reason
     /// `why` the entry can't be committed.
-    pub fn demand_commit_at_most(&self, index: u64, why: &str) -> Outcome {
+    pub(crate) fn demand_commit_at_most(&self, index: u64, why: &str) -> Outcome {
         if self.lab.is_opaque() {
             // The script goes on, until servers apply different commands.
             return Ok(());
@@ -234,7 +247,7 @@ impl ControlledCluster {
 
     /// Restarts all servers that are down, and connects all servers. They must then agree on a
     /// command.
-    pub async fn reconnect_and_agree(&self) -> Outcome {
+    pub(crate) async fn reconnect_and_agree(&self) -> Outcome {
         let n = self.lab.servers();
         for server in 0..n {
             if !self.lab.is_up(server) {

@@ -18,26 +18,26 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 /// The keys of the shard that moves begin with this one.
-pub const KEY: &str = "0";
+pub(crate) const KEY: &str = "0";
 
 /// How often the script carries messages.
-pub const CARRY_MS: u64 = 15;
+pub(crate) const CARRY_MS: u64 = 15;
 
 /// Enough to try each server of a group with the longest timeout that the chapter allows.
-pub const PHASE_MS: u64 = 1_800;
+pub(crate) const PHASE_MS: u64 = 1_800;
 
 /// Enough for a group to learn of a configuration and to apply it.
 const POLL_MS: u64 = 200;
 
 /// What has happened in a phase.
 #[derive(Default)]
-pub struct Phase {
+pub(crate) struct Phase {
     pub messages: Vec<HeldMessage>,
     /// The server whose log has grown, unless the time was up first.
     pub proposer: Option<NodeId>,
 }
 
-pub struct Stepper {
+pub(crate) struct Stepper {
     lab: ShardLab,
     pub admin: Admin,
     /// What the script does at present, for a failure.
@@ -48,7 +48,7 @@ pub struct Stepper {
 
 impl Stepper {
     /// Lets groups join, gives the shard to the first, and starts the writers.
-    pub async fn start(lab: &ShardLab, gids: &[u64]) -> Outcome<Self> {
+    pub(crate) async fn start(lab: &ShardLab, gids: &[u64]) -> Outcome<Self> {
         let admin = start_groups(lab, gids, gids.len()).await?;
         let stepper = Self { lab: lab.clone(), admin, story: Rc::default(), rounds: Rc::default() };
         stepper.tell("the groups joined".into());
@@ -89,25 +89,25 @@ impl Stepper {
         });
     }
 
-    pub fn tell(&self, story: String) {
+    pub(crate) fn tell(&self, story: String) {
         self.story.replace(story);
     }
 
     /// Holds the messages between all groups.
-    pub fn hold(&self) -> Courier<ShardCluster> {
+    pub(crate) fn hold(&self) -> Courier<ShardCluster> {
         let groups: Vec<_> = self.lab.groups().into_iter().map(|(_, servers)| servers).collect();
         Courier::between(&self.lab, &groups)
     }
 
     /// Assigns the shard to a group, and gives all groups the time to learn that.
-    pub async fn give(&self, gid: u64) -> Outcome {
+    pub(crate) async fn give(&self, gid: u64) -> Outcome {
         self.lab.give(self.admin, shard(&self.lab, KEY), gid).await?;
         self.lab.sleep_ms(POLL_MS).await;
         Ok(())
     }
 
     /// Carries messages until the phase ends. The new entry isn't committed yet.
-    pub async fn end_phase(&self, courier: &Courier<ShardCluster>) -> Phase {
+    pub(crate) async fn end_phase(&self, courier: &Courier<ShardCluster>) -> Phase {
         let mut phase = Phase::default();
         let carry = || {
             for message in courier.take() {
@@ -126,7 +126,7 @@ impl Stepper {
     }
 
     /// Waits until the shard is served, and each writer has read its key.
-    pub async fn check(&self) -> Outcome {
+    pub(crate) async fn check(&self) -> Outcome {
         // A new client knows the latest configuration, so its read waits for the shard.
         let read = self.lab.fork(|lab| async move { lab.get(lab.client(), KEY).await });
         let goals = self.rounds.each_ref().map(|it| (it.get() + 1).next_multiple_of(4));

@@ -10,7 +10,7 @@ use labrpc::CrashPoint;
 
 /// Crashes a follower after each write of a step that saves a snapshot: its own, or the leader's.
 /// Then it leads, and must have all appends.
-pub async fn crash_while_saving<C: KvTestbed>(store: &Store<C>) -> Outcome {
+pub(crate) async fn crash_while_saving<C: KvTestbed>(store: &Store<C>) -> Outcome {
     let (lab, client) = (&store.lab, store.checker);
     let mut expected = String::new();
     for round in 0..8 {

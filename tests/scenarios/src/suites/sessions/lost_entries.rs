@@ -40,7 +40,7 @@ impl Replacement {
 }
 
 /// Tries each replacement twice, because a server may take a snapshot at any time.
-pub async fn replace_entries<C: KvTestbed>(store: &Store<C>) -> Outcome {
+pub(crate) async fn replace_entries<C: KvTestbed>(store: &Store<C>) -> Outcome {
     for _ in 0..2 {
         for by in [Replacement::Lookalikes, Replacement::OldCopies, Replacement::Snapshot] {
             replace_by(store, by).await?;
@@ -123,7 +123,7 @@ async fn replace_by<C: KvTestbed>(store: &Store<C>, by: Replacement) -> Outcome 
 
 /// Lets a single append wait at a deposed leader, which then gets other entries or a snapshot. A
 /// server with one entry in flight proposes only the first of several requests.
-pub async fn replace_only_entry<C: KvTestbed>(store: &Store<C>) -> Outcome {
+pub(crate) async fn replace_only_entry<C: KvTestbed>(store: &Store<C>) -> Outcome {
     let lab = &store.lab;
     for by in [Replacement::Snapshot, Replacement::Lookalikes, Replacement::Snapshot] {
         let (client, rival) = (store.client(), store.client());

@@ -61,7 +61,7 @@ impl Repeater {
 /// 2. The servers execute another operation of each client, but their replies are lost.
 /// 3. Another client overwrites the keys, so that a read shows a write that is executed again.
 /// 4. The target becomes the leader. It gets the old copies, and then the clients' retries.
-pub struct Repeaters<'a, C> {
+pub(crate) struct Repeaters<'a, C> {
     store: &'a Store<C>,
     keys: &'a [&'static str],
     clients: Vec<Repeater>,
@@ -72,7 +72,7 @@ pub struct Repeaters<'a, C> {
 
 impl<'a, C: KvTestbed> Repeaters<'a, C> {
     /// Adds clients for each key. Some of them begin with a write to the first key.
-    pub async fn new(store: &'a Store<C>, keys: &'a [&'static str]) -> Self {
+    pub(crate) async fn new(store: &'a Store<C>, keys: &'a [&'static str]) -> Self {
         let (mut clients, mut ids) = (Vec::new(), Vec::new());
         for key in keys {
             for role in &ROLES {
@@ -90,7 +90,7 @@ impl<'a, C: KvTestbed> Repeaters<'a, C> {
     }
 
     /// Does step 1.
-    pub async fn leave_copies(&self, target: &Target<C>) {
+    pub(crate) async fn leave_copies(&self, target: &Target<C>) {
         let mut calls = Vec::new();
         for it in &self.clients {
             calls.push(self.store.start(it.client, it.op(it.role.late, 1)));
@@ -102,7 +102,7 @@ impl<'a, C: KvTestbed> Repeaters<'a, C> {
     }
 
     /// Does steps 2 and 3.
-    pub async fn lose_replies(&mut self) -> Outcome {
+    pub(crate) async fn lose_replies(&mut self) -> Outcome {
         let store = self.store;
         for it in &self.clients {
             self.unanswered.push(store.lose_reply(it.client, it.op(it.role.unanswered, 2)).await?);
@@ -119,7 +119,7 @@ impl<'a, C: KvTestbed> Repeaters<'a, C> {
     }
 
     /// Does step 4, and checks that no key has changed. Then each client does a new operation.
-    pub async fn repeat(self, target: &Target<C>, source: Source) -> Outcome {
+    pub(crate) async fn repeat(self, target: &Target<C>, source: Source) -> Outcome {
         let (store, lab, expected) = (self.store, &self.store.lab, self.last_value());
         if source != Source::Log {
             store.force_snapshots(self.keys[0]).await;
@@ -161,7 +161,7 @@ impl<'a, C: KvTestbed> Repeaters<'a, C> {
 
 /// Repeats an append that is the last entry of the snapshot which a new leader has loaded.
 /// `servers` are those that serve `key`.
-pub async fn repeat_last_entry<C: KvTestbed>(
+pub(crate) async fn repeat_last_entry<C: KvTestbed>(
     store: &Store<C>,
     servers: &[NodeId],
     key: &str,

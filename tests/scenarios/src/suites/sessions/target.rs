@@ -13,11 +13,11 @@ use harness::{Outcome, fail};
 use labrpc::{Network, NodeId};
 
 /// The drift of a clock that nearly stops, in parts per million.
-pub const STOPPED: i32 = -999_000;
+pub(crate) const STOPPED: i32 = -999_000;
 
 /// Where a server gets the state with which it then leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
+pub(crate) enum Source {
     /// It applies the log as a follower.
     Log,
     /// It restarts from its disk.
@@ -28,7 +28,7 @@ pub enum Source {
 
 impl Source {
     /// Says what the server has done, for a failure.
-    pub fn text(self) -> &'static str {
+    pub(crate) fn text(self) -> &'static str {
         match self {
             Self::Log => "applied the log as a follower",
             Self::Restart => "restarted",
@@ -37,7 +37,7 @@ impl Source {
     }
 
     /// Says why the server may have executed a request again, for a failure.
-    pub fn likely_cause(self) -> &'static str {
+    pub(crate) fn likely_cause(self) -> &'static str {
         match self {
             Self::Log => {
                 "the server doesn't skip every request up to its client's latest number, only \
@@ -50,7 +50,7 @@ impl Source {
 }
 
 /// One server, and the other servers of its Raft.
-pub struct Target<C> {
+pub(crate) struct Target<C> {
     lab: Script<C>,
     pub id: NodeId,
     pub others: Vec<NodeId>,
@@ -58,7 +58,7 @@ pub struct Target<C> {
 
 impl<C: Testbed> Target<C> {
     /// Chooses the leader of these servers.
-    pub async fn leader(lab: &Script<C>, servers: &[NodeId]) -> Outcome<Self> {
+    pub(crate) async fn leader(lab: &Script<C>, servers: &[NodeId]) -> Outcome<Self> {
         lab.poll(50, 5_000, || leader_of(lab, servers).is_some()).await;
         let Some(id) = leader_of(lab, servers) else {
             fail!(NoProgress::OneLeader, "none of {servers:?} became leader within five seconds");
@@ -67,45 +67,45 @@ impl<C: Testbed> Target<C> {
     }
 
     /// Chooses the server `id` of these servers.
-    pub fn new(lab: &Script<C>, id: NodeId, servers: &[NodeId]) -> Self {
+    pub(crate) fn new(lab: &Script<C>, id: NodeId, servers: &[NodeId]) -> Self {
         let mut others = servers.to_vec();
         others.retain(|other| *other != id);
         Self { lab: lab.clone(), id, others }
     }
 
     /// Chooses a follower of these servers.
-    pub async fn follower(lab: &Script<C>, servers: &[NodeId]) -> Outcome<Self> {
+    pub(crate) async fn follower(lab: &Script<C>, servers: &[NodeId]) -> Outcome<Self> {
         let mut target = Self::leader(lab, servers).await?;
         std::mem::swap(&mut target.id, &mut target.others[0]);
         Ok(target)
     }
 
     /// Cuts the server off from the others. Its clock nearly stops, so that it keeps its term.
-    pub fn fall_behind(&self) {
+    pub(crate) fn fall_behind(&self) {
         connect(&self.lab, &[self.id], &self.others, false);
         self.set_drift(&[self.id], STOPPED);
     }
 
     /// Connects the server to the others, and gives it time to catch up.
-    pub async fn catch_up(&self) {
+    pub(crate) async fn catch_up(&self) {
         connect(&self.lab, &[self.id], &self.others, true);
         self.set_drift(&[self.id], 0);
         self.lab.sleep_ms(500).await;
     }
 
     /// Cuts a leader off from its followers. Their clocks nearly stop, so that they elect no other.
-    pub fn lose_followers(&self) {
+    pub(crate) fn lose_followers(&self) {
         connect(&self.lab, &[self.id], &self.others, false);
         self.set_drift(&self.others, STOPPED);
     }
 
-    pub fn regain_followers(&self) {
+    pub(crate) fn regain_followers(&self) {
         connect(&self.lab, &[self.id], &self.others, true);
         self.set_drift(&self.others, 0);
     }
 
     /// Lets the server get its state from `source`, and makes it the leader.
-    pub async fn lead(&self, source: Source) -> Outcome {
+    pub(crate) async fn lead(&self, source: Source) -> Outcome {
         let (lab, servers) = (&self.lab, [&self.others[..], &[self.id]].concat());
         self.catch_up().await;
         if source == Source::Restart {
@@ -134,7 +134,7 @@ impl<C: Testbed> Target<C> {
 
     /// Makes these nodes, which are about to send a request, try this server before they reach
     /// another. All that they send to it stays in the network until [`release`](Self::release).
-    pub async fn hold(&self, senders: &[NodeId]) {
+    pub(crate) async fn hold(&self, senders: &[NodeId]) {
         let lab = &self.lab;
         let sent = |from: NodeId| lab.simulation().world().links().sent(from, self.id);
         let mut silent = Vec::new();
@@ -148,13 +148,13 @@ impl<C: Testbed> Target<C> {
     }
 
     /// Delivers the messages that were [held](Self::hold).
-    pub fn release(&self, senders: &[NodeId]) {
+    pub(crate) fn release(&self, senders: &[NodeId]) {
         unclog(&self.lab, senders, &[self.id]);
     }
 
     /// Lets clients that are cut off finish their calls at this server. Then mends their links to
     /// all `servers`, in case another server leads by now.
-    pub async fn serve<T>(&self, clients: &[NodeId], calls: &[Task<T>], servers: &[NodeId]) {
+    pub(crate) async fn serve<T>(&self, clients: &[NodeId], calls: &[Task<T>], servers: &[NodeId]) {
         connect(&self.lab, clients, &[self.id], true);
         self.lab.poll(50, 4_000, || calls.iter().all(Task::is_finished)).await;
         connect(&self.lab, clients, servers, true);

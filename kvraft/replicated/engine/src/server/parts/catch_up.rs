@@ -117,7 +117,7 @@ struct Run {
 impl Tracker {
     /// Notes the commit index in a leader's append.
     #[inline]
-    pub fn on_append(&mut self, commit: Index, now: Instant) {
+    pub(crate) fn on_append(&mut self, commit: Index, now: Instant) {
         self.leader_commit = self.leader_commit.max(commit);
         self.heard_at = Some(now);
     }
@@ -162,7 +162,6 @@ impl Run {
 
 impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Returns the progress of this server, or `None` unless it catches up with its leader.
-    #[doc(hidden)]
     pub fn catch_up(&self) -> Option<CatchUp> {
         let tracker = &self.parts.tracker;
         let run = tracker.run.as_ref()?;

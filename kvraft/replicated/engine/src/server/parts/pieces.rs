@@ -36,14 +36,14 @@ pub fn level_of_state(first_part: &[u8]) -> u16 {
 
 /// The pieces of a first part that are not saved yet.
 #[derive(Clone, Debug, Default)]
-pub struct Pieces {
+pub(crate) struct Pieces {
     part: Vec<u8>,
     saved: usize,
 }
 
 impl Pieces {
     /// Changes the first saved part, which is a service's first part or its first piece.
-    pub fn edit_start(
+    pub(crate) fn edit_start(
         saved: &[u8],
         edit: impl FnOnce(&[u8]) -> Option<Vec<u8>>,
     ) -> Option<Vec<u8>> {
@@ -58,7 +58,7 @@ impl Pieces {
     }
 
     /// Takes a service's first part, and returns what to save as the first part.
-    pub fn cut(&mut self, part: Vec<u8>, piece_bytes: usize) -> Vec<u8> {
+    pub(crate) fn cut(&mut self, part: Vec<u8>, piece_bytes: usize) -> Vec<u8> {
         if part.len() < MIN_PIECES * piece_bytes.max(1) {
             return part;
         }
@@ -69,7 +69,7 @@ impl Pieces {
     }
 
     /// Returns the next piece, or `None` after the last one.
-    pub fn next(&mut self, piece_bytes: usize) -> Option<Vec<u8>> {
+    pub(crate) fn next(&mut self, piece_bytes: usize) -> Option<Vec<u8>> {
         let rest = &self.part[self.saved..];
         let piece = rest[..rest.len().min(piece_bytes.max(1))].to_vec();
         self.saved += piece.len();
@@ -82,7 +82,7 @@ impl Pieces {
 
 /// Puts pieces together again. Other parts stay as they are.
 #[derive(Clone, Debug, Default)]
-pub struct Joiner {
+pub(crate) struct Joiner {
     /// The pieces so far.
     part: Vec<u8>,
     /// How many bytes the other pieces have.
@@ -91,7 +91,7 @@ pub struct Joiner {
 
 impl Joiner {
     /// Loads a whole state from a disk.
-    pub fn load_all<S: Hosted>(
+    pub(crate) fn load_all<S: Hosted>(
         service: &mut S,
         disk: &dyn Persister,
         Manifest { set, parts, .. }: Manifest,
@@ -111,7 +111,11 @@ impl Joiner {
 
     /// Takes the next saved part. Returns what the service must load now, and whether that is its
     /// first part.
-    pub fn join<'a>(&mut self, part: &'a [u8], is_first: bool) -> Option<(Cow<'a, [u8]>, bool)> {
+    pub(crate) fn join<'a>(
+        &mut self,
+        part: &'a [u8],
+        is_first: bool,
+    ) -> Option<(Cow<'a, [u8]>, bool)> {
         let piece = match part.strip_prefix(MARK).and_then(<[u8]>::split_first_chunk) {
             Some((length, piece)) if is_first && self.missing == 0 => {
                 self.missing = u64::from_le_bytes(*length);
@@ -131,7 +135,7 @@ impl Joiner {
     ///
     /// # Errors
     /// If the bytes are not a valid part.
-    pub fn load<S: Hosted>(
+    pub(crate) fn load<S: Hosted>(
         &mut self,
         service: &mut S,
         part: &[u8],
@@ -149,7 +153,7 @@ impl Joiner {
     }
 
     /// Returns false while pieces are missing.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.missing == 0
     }
 }

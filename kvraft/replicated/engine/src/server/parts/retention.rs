@@ -86,7 +86,7 @@ struct Hold {
 
 impl Retention {
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.holds.is_empty()
     }
 
@@ -129,7 +129,6 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
 
     /// Returns the last server for which this leader or source has stopped keeping entries, because
     /// the log was too long or the disk full. The number counts these events.
-    #[doc(hidden)]
     pub fn given_up(&self) -> Option<(NodeId, u64)> {
         self.parts.retention.given_up
     }

@@ -35,7 +35,7 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub fn new(manifest: Manifest) -> Self {
+    pub(crate) fn new(manifest: Manifest) -> Self {
         if manifest.bytes < MIN_SNAPSHOT {
             return Self::default();
         }
@@ -45,7 +45,7 @@ impl Window {
     }
 
     /// Returns which of the parts that aren't on the disk to request now.
-    pub fn requests(&mut self, missing: Range<u32>, now: Instant) -> Vec<u32> {
+    pub(crate) fn requests(&mut self, missing: Range<u32>, now: Instant) -> Vec<u32> {
         let mut numbers = Vec::new();
         for number in missing.take(self.ahead as usize + 1) {
             if !self.requested_at.contains_key(&number) && !self.early.contains_key(&number) {
@@ -57,7 +57,7 @@ impl Window {
     }
 
     /// Notes that the next part has arrived.
-    pub fn on_arrival(&mut self, number: u32, now: Instant) {
+    pub(crate) fn on_arrival(&mut self, number: u32, now: Instant) {
         let Some(requested_at) = self.requested_at.remove(&number) else { return };
         if now.since(requested_at) <= TARGET_DELAY {
             self.ahead = self.max_ahead.min(self.ahead + 1);
@@ -68,7 +68,7 @@ impl Window {
 
     /// Keeps a part that has overtaken the next one, if it was requested. If the source lacks the
     /// part, it is requested again in its turn.
-    pub fn on_early(&mut self, number: u32, part: Option<Bytes>) {
+    pub(crate) fn on_early(&mut self, number: u32, part: Option<Bytes>) {
         if let Some(part) = part
             && self.requested_at.remove(&number).is_some()
         {
@@ -76,12 +76,12 @@ impl Window {
         }
     }
 
-    pub fn take_early(&mut self, number: u32) -> Option<Bytes> {
+    pub(crate) fn take_early(&mut self, number: u32) -> Option<Bytes> {
         self.early.remove(&number)
     }
 
     /// Begins again with a single part, because the requests may be lost or the link is slow.
-    pub fn on_timeout(&mut self) {
+    pub(crate) fn on_timeout(&mut self) {
         self.ahead = 0;
         self.requested_at.clear();
     }

@@ -21,7 +21,7 @@ use std::ops::Range;
 use std::path::Path;
 
 /// The longest history of a journal, and what the journal had beyond it.
-pub struct Findings {
+pub(crate) struct Findings {
     /// Raft's snapshot; empty if the history begins with entry 1.
     pub snapshot: Vec<u8>,
     /// The entries after the snapshot.
@@ -50,7 +50,7 @@ struct Snapshot<'a> {
 }
 
 /// Examines the journal in the directory `path`.
-pub fn examine(journal: &JournalReader, path: &Path) -> Result<Findings, BackupError> {
+pub(crate) fn examine(journal: &JournalReader, path: &Path) -> Result<Findings, BackupError> {
     let snapshots = read_snapshots(journal)
         .map_err(|why| BackupError::InvalidState { folder: path.into(), why })?;
     let last_index = journal.log().end.saturating_sub(1);

@@ -12,13 +12,13 @@ use std::time::Duration;
 use support::appends::Outcome;
 
 /// A call with this timeout outlasts all faults.
-pub const LONG_TIMEOUT: Duration = Duration::from_secs(100);
+pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(100);
 
 const FULL_STORE: &str = "OOM command not allowed: the store";
 const FULL_DISKS: &str = "OOM command not allowed: the disks";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Op {
+pub(crate) enum Op {
     Length,
     Append,
     Script,
@@ -29,13 +29,13 @@ pub enum Op {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Action {
+pub(crate) enum Action {
     Cancel,
     Release,
     Resume,
 }
 
-pub struct Call {
+pub(crate) struct Call {
     pub tag: u64,
     pub op: Op,
     pub key: usize,
@@ -52,7 +52,7 @@ pub struct Call {
 }
 
 /// What an error of a clerk says. Unlike an [`Error`], a test can make one up.
-pub struct Claim<'a> {
+pub(crate) struct Claim<'a> {
     kind: ErrorKind,
     message: &'a str,
     may_be_done: bool,
@@ -60,25 +60,25 @@ pub struct Claim<'a> {
 }
 
 impl<'a> Claim<'a> {
-    pub fn of(error: &'a Error) -> Self {
+    pub(crate) fn of(error: &'a Error) -> Self {
         let (may_be_done, can_resume) = (error.may_be_done(), error.can_resume());
         Self { kind: error.kind(), message: error.message(), may_be_done, can_resume }
     }
 
-    pub fn planted(kind: ErrorKind) -> Self {
+    pub(crate) fn planted(kind: ErrorKind) -> Self {
         Self { kind, message: "", may_be_done: true, can_resume: true }
     }
 }
 
 impl Call {
     /// Returns whether the program resumes the call. A full store may never have room again.
-    pub fn resumes_after(&self, error: &Error) -> bool {
+    pub(crate) fn resumes_after(&self, error: &Error) -> bool {
         self.persists && error.can_resume() && !error.message().contains(FULL_STORE)
     }
 
     /// Returns what an error says about the call, and its event. Returns `None` if the error has
     /// no reason. `most_data` is the size of the keys if all appends so far are done.
-    pub fn judge(
+    pub(crate) fn judge(
         &self,
         claim: &Claim<'_>,
         copies: &Copies,

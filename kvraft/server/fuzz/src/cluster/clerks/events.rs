@@ -1,22 +1,22 @@
 //! What cases with clerks count.
 
-pub const ANSWERED: &str = "a clerk gets its reply";
-pub const NOT_DONE: &str = "a clerk says that nothing was done";
-pub const UNKNOWN: &str = "a write of a clerk stays in doubt";
-pub const SCRIPT_ERROR: &str = "a script writes, and imitates an error of the cluster";
-pub const AFTER_TIMEOUT: &str = "a write in doubt is resumed after a timeout";
-pub const AFTER_CANCEL: &str = "a write in doubt is resumed after it was cancelled";
-pub const RELEASED: &str = "a running call is released";
-pub const FORWARDED: &str = "a pin goes to a server of another group";
-pub const REROUTED: &str = "a pin gets REROUTE";
-pub const NOT_SENT: &str = "a pin gets NOTSENT";
-pub const FIRST_JOIN: &str = "a write from before the first join goes on after it";
-pub const RECALLED: &str = "a group repeats a lost reply after its slot has moved";
-pub const REPEATED_WRITE: &str = "a write of a clerk is delivered again";
-pub const REPEATED_BETWEEN: &str = "a request between groups is delivered again";
-pub const REPEATED_WITHIN: &str = "a message within a group is delivered again";
+pub(crate) const ANSWERED: &str = "a clerk gets its reply";
+pub(crate) const NOT_DONE: &str = "a clerk says that nothing was done";
+pub(crate) const UNKNOWN: &str = "a write of a clerk stays in doubt";
+pub(crate) const SCRIPT_ERROR: &str = "a script writes, and imitates an error of the cluster";
+pub(crate) const AFTER_TIMEOUT: &str = "a write in doubt is resumed after a timeout";
+pub(crate) const AFTER_CANCEL: &str = "a write in doubt is resumed after it was cancelled";
+pub(crate) const RELEASED: &str = "a running call is released";
+pub(crate) const FORWARDED: &str = "a pin goes to a server of another group";
+pub(crate) const REROUTED: &str = "a pin gets REROUTE";
+pub(crate) const NOT_SENT: &str = "a pin gets NOTSENT";
+pub(crate) const FIRST_JOIN: &str = "a write from before the first join goes on after it";
+pub(crate) const RECALLED: &str = "a group repeats a lost reply after its slot has moved";
+pub(crate) const REPEATED_WRITE: &str = "a write of a clerk is delivered again";
+pub(crate) const REPEATED_BETWEEN: &str = "a request between groups is delivered again";
+pub(crate) const REPEATED_WITHIN: &str = "a message within a group is delivered again";
 
-pub const CLERK_EVENTS: &[&str] = &[
+pub(crate) const CLERK_EVENTS: &[&str] = &[
     ANSWERED,
     NOT_DONE,
     UNKNOWN,

@@ -19,12 +19,12 @@ const REFUSALS_OF_ONE_COPY: [&str; 4] =
     ["-NOTSENT", "-OOM", "-LOADING", "-ERR the store has just got groups"];
 
 /// The key of a write, and the word that it appends.
-pub type WriteId = (String, String);
+pub(crate) type WriteId = (String, String);
 
 /// What has become of the copies of a write.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they don't depend on each other")]
-pub struct Copies {
+pub(crate) struct Copies {
     /// The group of the latest pin.
     pub group: Option<u16>,
     pub has_met_old_server: bool,
@@ -48,7 +48,7 @@ struct Unanswered {
     pin: Option<(u16, u64)>,
 }
 
-pub struct Tap {
+pub(crate) struct Tap {
     options: ClerkOptions,
     planted: Option<Planted>,
     database: u8,
@@ -67,7 +67,7 @@ pub struct Tap {
 }
 
 impl Tap {
-    pub fn new(case: &Case) -> Self {
+    pub(crate) fn new(case: &Case) -> Self {
         Self {
             options: case.clerks.clone(),
             planted: case.planted.clone(),
@@ -84,16 +84,16 @@ impl Tap {
         }
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.repeats.is_empty() && self.echoes.is_empty()
     }
 
-    pub fn wake_at(&self) -> Option<SimTime> {
+    pub(crate) fn wake_at(&self) -> Option<SimTime> {
         self.repeats.first_key_value().map(|((at, _), _)| *at)
     }
 
     /// Sends the repeats that are due. A write gets a connection of its own.
-    pub fn advance(&mut self, now: SimTime, wires: &mut Wires) {
+    pub(crate) fn advance(&mut self, now: SimTime, wires: &mut Wires) {
         while let Some(first) = self.repeats.first_entry().filter(|it| it.key().0 <= now) {
             let ((_, stream), bytes) = first.remove_entry();
             if matches!(stream.opener, Host::Server(_)) {
@@ -113,7 +113,7 @@ impl Tap {
     }
 
     /// Notes that a reply has reached its clerk. The wires can still lose one that has passed here.
-    pub fn on_arrival(&mut self, packet: &Packet) {
+    pub(crate) fn on_arrival(&mut self, packet: &Packet) {
         if matches!(&packet.content, Content::Data(bytes) if bytes.ends_with(b"\n"))
             && let Some(id) = self.replies.remove(&packet.stream)
         {
@@ -122,18 +122,18 @@ impl Tap {
     }
 
     /// Adds the copies of a write to the text of a failure, if that names its word.
-    pub fn explain(&self, key: &str, facts: &str) -> String {
+    pub(crate) fn explain(&self, key: &str, facts: &str) -> String {
         let write = self.writes.iter().find(|((of, word), _)| of == key && facts.contains(word));
         format!("in {key}, {facts}{}", write.map_or("", |(_, copies)| &copies.log))
     }
 
-    pub fn on_echo(&mut self, packet: &Packet) {
+    pub(crate) fn on_echo(&mut self, packet: &Packet) {
         if matches!(packet.content, Content::End | Content::Reset) {
             self.echoes.remove(&packet.stream);
         }
     }
 
-    pub fn send_for_clerk(&mut self, now: SimTime, mut packet: Packet, wires: &mut Wires) {
+    pub(crate) fn send_for_clerk(&mut self, now: SimTime, mut packet: Packet, wires: &mut Wires) {
         let stream = packet.stream;
         // A clerk that closes a connection ignores the reply.
         self.replies.remove(&stream);
@@ -151,7 +151,7 @@ impl Tap {
     }
 
     /// `membership` is that of the server's replica.
-    pub fn send_for_server(
+    pub(crate) fn send_for_server(
         &mut self,
         now: SimTime,
         mut packet: Packet,

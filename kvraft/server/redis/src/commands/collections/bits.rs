@@ -12,7 +12,7 @@ use kvraft_store::internal::calls::Effect;
 use labgob::Bytes;
 use std::ops::Range;
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     write("setbit", 4, "key offset value", integers::set_bit),
     write("bitop", -4, "AND | OR | XOR | NOT destination key ...", combine).keys(2, -1),
     write(

@@ -20,8 +20,8 @@
 //! A hash or a set begins unsorted. It is sorted once, when it outgrows [`SMALL_ROWS`] or
 //! [`SMALL_SIZE`], and stays sorted if it shrinks. The rows of a sorted set are always sorted.
 
-pub mod random;
-pub mod scanning;
+pub(crate) mod random;
+pub(crate) mod scanning;
 
 use super::places::Place;
 use crate::draft::db::{Db, Type, UNSORTED};
@@ -34,29 +34,29 @@ use labgob::Bytes;
 const HEAD: usize = 7;
 
 /// The most rows of a small collection.
-pub const SMALL_ROWS: usize = 128;
+pub(crate) const SMALL_ROWS: usize = 128;
 /// The most bytes of a small collection.
 const SMALL_SIZE: usize = 64 << 10;
 
 /// What a row contains.
 #[derive(Clone, Copy)]
-pub struct Field<'a> {
+pub(crate) struct Field<'a> {
     pub name: &'a [u8],
     pub value: &'a [u8],
 }
 
 impl<'a> Field<'a> {
-    pub fn without_value(name: &'a [u8]) -> Self {
+    pub(crate) fn without_value(name: &'a [u8]) -> Self {
         Self { name, value: b"" }
     }
 
-    pub fn from_row(row: &'a [u8]) -> Self {
+    pub(crate) fn from_row(row: &'a [u8]) -> Self {
         let length = u32::from_be_bytes([0, row[4], row[5], row[6]]);
         let (name, value) = row[HEAD..].split_at(length as usize);
         Self { name, value }
     }
 
-    pub fn to_row(self) -> Vec<u8> {
+    pub(crate) fn to_row(self) -> Vec<u8> {
         let checksum = (crc32fast::hash(self.name) >> 1).to_be_bytes();
         let length = (self.name.len() as u32).to_be_bytes();
         [&checksum, &length[1..], self.name, self.value].concat()
@@ -77,7 +77,7 @@ fn unsorted_kind(of: Type) -> u8 {
 
 /// The names and values of a key. A missing key has none, and counts as unsorted.
 #[derive(Clone, Copy)]
-pub struct Fields<'a> {
+pub(crate) struct Fields<'a> {
     pub rows: &'a Rows,
     /// The number of fields. A sorted set has as many other rows after them.
     pub len: usize,
@@ -86,14 +86,14 @@ pub struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     /// Fails if the key has another type.
-    pub fn of(db: &'a Db<'_>, key: &[u8], of: Type) -> Done<Self> {
+    pub(crate) fn of(db: &'a Db<'_>, key: &[u8], of: Type) -> Done<Self> {
         let (rows, is_sorted) = db.collection(key, of)?;
         let len = if of == Type::SortedSet { rows.len() / 2 } else { rows.len() };
         Ok(Self { rows, len, is_sorted })
     }
 
     /// Searches for the row with this name.
-    pub fn find(self, name: &[u8]) -> Place {
+    pub(crate) fn find(self, name: &[u8]) -> Place {
         self.find_prefix(&Field::without_value(name).to_row())
     }
 
@@ -110,25 +110,25 @@ impl<'a> Fields<'a> {
     }
 
     /// Returns the field at a place. Panics if there is none.
-    pub fn at(self, at: usize) -> Field<'a> {
+    pub(crate) fn at(self, at: usize) -> Field<'a> {
         Field::from_row(self.rows.get(at).expect("the place has a row"))
     }
 
     /// Returns the value of a name.
-    pub fn get(self, name: &[u8]) -> Option<&'a [u8]> {
+    pub(crate) fn get(self, name: &[u8]) -> Option<&'a [u8]> {
         let at = self.find(name).found()?;
         Some(self.at(at).value)
     }
 
-    pub fn contains(self, name: &[u8]) -> bool {
+    pub(crate) fn contains(self, name: &[u8]) -> bool {
         self.find(name).is_found()
     }
 
-    pub fn iter(self) -> impl ExactSizeIterator<Item = Field<'a>> {
+    pub(crate) fn iter(self) -> impl ExactSizeIterator<Item = Field<'a>> {
         self.rows.range(0..self.len).map(Field::from_row)
     }
 
-    pub fn names(self) -> impl ExactSizeIterator<Item = &'a [u8]> {
+    pub(crate) fn names(self) -> impl ExactSizeIterator<Item = &'a [u8]> {
         self.iter().map(|field| field.name)
     }
 
@@ -146,7 +146,7 @@ impl<'a> Fields<'a> {
 }
 
 /// Sets fields of a hash, or adds members to a set. Returns how many are new.
-pub fn put<'a>(
+pub(crate) fn put<'a>(
     db: &mut Db<'_>,
     key: &Bytes,
     of: Type,
@@ -232,7 +232,7 @@ impl FieldWriter<'_> {
 }
 
 /// Removes fields of a hash, or members of a set. Returns how many there were.
-pub fn remove(db: &mut Db<'_>, key: &Bytes, of: Type, names: &[Bytes]) -> Done<usize> {
+pub(crate) fn remove(db: &mut Db<'_>, key: &Bytes, of: Type, names: &[Bytes]) -> Done<usize> {
     let mut removed = 0;
     for name in names {
         let fields = Fields::of(db, key, of)?;

@@ -12,7 +12,7 @@ use kvraft_store::internal::calls::Draft;
 use labgob::Bytes;
 use std::iter;
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     write("hset", -4, "key field value ...", set),
     write("hmset", -4, "key field value ...", set_and_confirm),
     write("hsetnx", 4, "key field value", set_if_missing),

@@ -13,7 +13,7 @@ use kvraft_store::internal::calls::Effect;
 use labgob::Bytes;
 use layout::{Encoding, Stored};
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     write("pfadd", -2, "key [element ...]", add),
     read("pfcount", -2, "key ...", count).keys(1, -1),
     write("pfmerge", -2, "destination [source ...]", merge).keys(1, -1),

@@ -16,7 +16,7 @@ use kvraft_store::internal::calls::Rows;
 use labgob::Bytes;
 use std::ops::Range;
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     write("lpush", -3, "key element ...", |db, words, out| ends::push(db, words, out, Left)),
     write("rpush", -3, "key element ...", |db, words, out| ends::push(db, words, out, Right)),
     write("lpushx", -3, "key element ...", |db, words, out| {

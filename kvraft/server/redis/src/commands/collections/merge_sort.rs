@@ -5,7 +5,7 @@ use crate::draft::reply::Done;
 use std::cmp::Ordering;
 
 /// Sorts stably.
-pub fn sort_by<T: Copy>(
+pub(crate) fn sort_by<T: Copy>(
     db: &Db<'_>,
     items: &mut [T],
     compare: impl Fn(&T, &T) -> Ordering + Copy,

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 /// The result of a search for a row.
 #[derive(Clone, Copy)]
-pub enum Place {
+pub(crate) enum Place {
     Found(usize),
     /// The row doesn't exist, and belongs before the row at this place.
     Missing(usize),
@@ -14,7 +14,7 @@ pub enum Place {
 
 impl Place {
     /// Searches sorted rows for the one that begins with `prefix`.
-    pub fn in_sorted(rows: &Rows, prefix: &[u8]) -> Self {
+    pub(crate) fn in_sorted(rows: &Rows, prefix: &[u8]) -> Self {
         let at = rows.count_below(prefix);
         match rows.get(at) {
             Some(row) if row.starts_with(prefix) => Self::Found(at),
@@ -22,19 +22,19 @@ impl Place {
         }
     }
 
-    pub fn found(self) -> Option<usize> {
+    pub(crate) fn found(self) -> Option<usize> {
         match self {
             Self::Found(at) => Some(at),
             Self::Missing(_) => None,
         }
     }
 
-    pub fn is_found(self) -> bool {
+    pub(crate) fn is_found(self) -> bool {
         self.found().is_some()
     }
 
     /// Returns the rows that a splice replaces: the one that was found, or none.
-    pub fn range(self) -> Range<usize> {
+    pub(crate) fn range(self) -> Range<usize> {
         match self {
             Self::Found(at) => one_row(at),
             Self::Missing(at) => at..at,
@@ -43,19 +43,19 @@ impl Place {
 }
 
 /// Returns the range that has only this place.
-pub fn one_row(at: usize) -> Range<usize> {
+pub(crate) fn one_row(at: usize) -> Range<usize> {
     Range { start: at, end: at + 1 }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
+pub(crate) enum Direction {
     Forward,
     Backward,
 }
 
 impl Direction {
     /// Iterates in this direction.
-    pub fn walk<I>(self, mut items: I) -> impl ExactSizeIterator<Item = I::Item>
+    pub(crate) fn walk<I>(self, mut items: I) -> impl ExactSizeIterator<Item = I::Item>
     where
         I: DoubleEndedIterator + ExactSizeIterator,
     {
@@ -70,12 +70,12 @@ impl Direction {
     }
 
     /// Returns the first `count` places in this direction, or all if there are fewer.
-    pub fn first(self, all: Range<usize>, count: usize) -> Range<usize> {
+    pub(crate) fn first(self, all: Range<usize>, count: usize) -> Range<usize> {
         self.part(all, 0, count)
     }
 
     /// Skips `skip` places in this direction, and returns up to `count` of the next ones.
-    pub fn part(self, all: Range<usize>, skip: usize, count: usize) -> Range<usize> {
+    pub(crate) fn part(self, all: Range<usize>, skip: usize, count: usize) -> Range<usize> {
         let skip = skip.min(all.len());
         let count = count.min(all.len() - skip);
         let start = match self {

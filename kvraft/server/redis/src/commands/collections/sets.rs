@@ -12,7 +12,7 @@ use kvraft_host::resp::parse_integer;
 use labgob::Bytes;
 use std::collections::BTreeSet;
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     write("sadd", -3, "key member ...", add),
     write("srem", -3, "key member ...", remove),
     write("smove", 4, "source destination member", move_member).keys(1, 2),
@@ -39,7 +39,7 @@ const STORE_SYNTAX: &str = "destination key ...";
 
 /// A way to combine sets or sorted sets.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
+pub(crate) enum Operation {
     Union,
     Intersection,
     /// The members of the first set that no other set has.
@@ -48,7 +48,7 @@ pub enum Operation {
 
 impl Operation {
     /// Returns up to `limit` members of the result. There must be at least one set.
-    pub fn members<'a>(
+    pub(crate) fn members<'a>(
         self,
         db: &Db<'_>,
         mut sets: Vec<Fields<'a>>,
@@ -173,7 +173,7 @@ fn list(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, operation: Operation) -
 }
 
 /// Reads the option `LIMIT` of `SINTERCARD` and `ZINTERCARD`.
-pub fn parse_limit(mut options: Options<'_>) -> Done<usize> {
+pub(crate) fn parse_limit(mut options: Options<'_>) -> Done<usize> {
     let mut limit = 0;
     while let Some(name) = options.name() {
         ensure(is(&name, "limit"), SYNTAX_ERROR)?;

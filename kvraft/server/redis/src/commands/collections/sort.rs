@@ -20,7 +20,7 @@ const NOT_A_NUMBER: &str = "ERR One or more scores can't be converted into doubl
 /// The pattern that means the element itself.
 const ITSELF: &[u8] = b"#";
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     write(
         "sort",
         -2,

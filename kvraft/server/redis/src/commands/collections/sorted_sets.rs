@@ -2,7 +2,7 @@
 
 mod adding;
 mod combining;
-pub mod layout;
+pub(crate) mod layout;
 mod popping;
 mod ranges;
 mod results;
@@ -23,7 +23,7 @@ use labgob::Bytes;
 use layout::{Scored, Scores, decode_score, remove_ranks};
 use ranges::By;
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     write("zadd", -4, "key [NX | XX] [GT | LT] [CH] [INCR] score member ...", adding::add),
     write("zincrby", 4, "key increment member", adding::increment),
     write("zrem", -3, "key member ...", remove),

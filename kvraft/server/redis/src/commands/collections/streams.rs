@@ -20,7 +20,7 @@ mod trimming;
 use super::places::Direction::{Backward, Forward};
 use crate::entry::{Entry, Movable, read, subcommand, write};
 
-pub const COMMANDS: &[Entry] = &[
+pub(crate) const COMMANDS: &[Entry] = &[
     write(
         "xadd",
         -5,

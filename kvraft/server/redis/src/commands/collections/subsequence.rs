@@ -19,7 +19,7 @@ const TOO_LONG: &str =
 const NOT_STRINGS: &str = "ERR The specified keys must contain string values";
 const LEN_AND_IDX: &str = "ERR If you want both the length and indexes, please just use IDX.";
 
-pub const COMMANDS: &[Entry] =
+pub(crate) const COMMANDS: &[Entry] =
     &[read("lcs", -3, "key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", lcs).keys(1, 2)];
 
 /// What the client wants to know.

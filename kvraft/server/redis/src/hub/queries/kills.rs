@@ -16,21 +16,27 @@ use labrpc::Instant;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
-pub struct Kills {
+pub(crate) struct Kills {
     /// Each query has the number of servers that were asked, including this server.
     by_id: BTreeMap<u64, (Query, usize)>,
 }
 
 impl Kills {
     /// Kills the selected clients of this server, and blocks the asker until the others answer.
-    pub fn add(&mut self, client: SharedMailbox, id: u64, question: Question, shared: &Shared) {
+    pub(crate) fn add(
+        &mut self,
+        client: SharedMailbox,
+        id: u64,
+        question: Question,
+        shared: &Shared,
+    ) {
         client.borrow_mut().blocked_by = Some(Blocker::Query);
         let counts = question.answer(&Subscribers::default(), shared, MAX_RETURNED);
         self.by_id.insert(id, (Query { client, question, counts, answers: 1, deadline: None }, 1));
     }
 
     /// Kills the clients that another server has selected.
-    pub fn answer(space: u8, payload: &[u8], shared: &Shared) -> Option<Answer> {
+    pub(crate) fn answer(space: u8, payload: &[u8], shared: &Shared) -> Option<Answer> {
         let question = Question::decode(space, payload)?;
         let Question::Clients(mut selection, ClientAction::Kill) = question else { return None };
         // Each group has its own clock, and a client here may have the same id as the asker.
@@ -42,7 +48,7 @@ impl Kills {
     }
 
     /// Asks the other servers, and answers the clients whose queries are over.
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         cx: &Cx<'_, Store>,
         router: &mut dyn Router,
@@ -73,7 +79,7 @@ impl Kills {
         });
     }
 
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.by_id.values().filter_map(|(query, _)| query.deadline).min()
     }
 }

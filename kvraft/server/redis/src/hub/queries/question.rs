@@ -35,14 +35,14 @@ const TOO_MANY_CLIENTS: &str = "ERR a server would have to list more than 4 MiB 
 pub(super) type Counts = BTreeMap<Bytes, usize>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ClientAction {
+pub(crate) enum ClientAction {
     List,
     Kill,
     /// The old form of `CLIENT KILL`, which has another reply.
     KillOne,
 }
 
-pub enum Question {
+pub(crate) enum Question {
     /// The words after `PUBSUB`, and the databases whose subscribers the asker may see.
     Subscribers(Vec<Bytes>, DatabaseSet),
     Clients(Selection, ClientAction),
@@ -116,7 +116,7 @@ impl Question {
     }
 
     /// Writes the reply to a question about clients, without asking the other servers.
-    pub fn answer_alone(&self, shared: &Shared, writer: &mut Writer) {
+    pub(crate) fn answer_alone(&self, shared: &Shared, writer: &mut Writer) {
         let counts = self.answer(&Subscribers::default(), shared, usize::MAX);
         self.finish(counts.as_ref(), 0, shared, writer);
     }

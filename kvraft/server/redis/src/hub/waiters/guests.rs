@@ -41,7 +41,7 @@ impl Waiter {
 // At the server of the client.
 impl Waiters {
     /// Takes the answer to a visit.
-    pub fn on_visited(
+    pub(crate) fn on_visited(
         &mut self,
         id: WaiterId,
         answer: Answer,
@@ -71,7 +71,7 @@ impl Waiters {
     }
 
     /// Decides whether to repeat a visit without an answer. If not, disconnects the client.
-    pub fn on_failed_visit(
+    pub(crate) fn on_failed_visit(
         &mut self,
         id: WaiterId,
         may_repeat: bool,
@@ -131,7 +131,7 @@ impl Waiters {
 // At a server of the database's group.
 impl Waiters {
     /// Lets the command of a visit wait for `timeout`.
-    pub fn add_guest(
+    pub(crate) fn add_guest(
         &mut self,
         visit: u64,
         mut command: Blocking,

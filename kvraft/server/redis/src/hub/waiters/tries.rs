@@ -59,7 +59,7 @@ impl Waiters {
     /// 1. A list gets an element. The first waiter tries, and the second leaves the element to it.
     /// 2. The try fails, or takes from another of its keys. So the list doesn't change.
     /// 3. The second waiter sleeps beside the element.
-    pub fn on_outcome(
+    pub(crate) fn on_outcome(
         &mut self,
         id: WaiterId,
         outcome: &Outcome<Response>,
@@ -128,14 +128,14 @@ impl Waiters {
     /// 1. The leader is slow to answer a try, and the gateway sends it a second time.
     /// 2. The leader refuses one copy. The other may still be done, so the gateway has no answer.
     /// 3. Without a repetition, the client would get `UNKNOWN outcome` instead of waiting.
-    pub fn on_hidden_refusal(&mut self, id: WaiterId) -> bool {
+    pub(crate) fn on_hidden_refusal(&mut self, id: WaiterId) -> bool {
         let waiter = self.all.get_mut(&id).expect(STAYS);
         waiter.has_duplicate_in_flight = true;
         waiter.once.is_some() && waiter.client.is_some()
     }
 
     /// Tells the client that its try has no result, and decides whether to repeat the try.
-    pub fn on_no_answer(
+    pub(crate) fn on_no_answer(
         &mut self,
         id: WaiterId,
         why: NoAnswer,
@@ -159,7 +159,7 @@ impl Waiters {
     ///
     /// 1. A try is committed, but the leader dies before it answers.
     /// 2. The client gets an error. The element has left the list, and no client has it.
-    pub fn fail(
+    pub(crate) fn fail(
         &mut self,
         id: WaiterId,
         error: &str,

@@ -15,7 +15,7 @@ use labrpc::Instant;
 use std::collections::BTreeSet;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub(crate) enum State {
     CatchingUp,
     Asleep,
     Trying,
@@ -23,13 +23,13 @@ pub enum State {
 }
 
 /// A try for an element that the waiters of other servers may want too.
-pub struct Race {
+pub(crate) struct Race {
     pub queue: Queue,
     pub began: Instant,
 }
 
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
-pub struct Waiter {
+pub(crate) struct Waiter {
     pub id: WaiterId,
     /// `None` if it has left during a try, or has been told that the outcome is unknown.
     pub client: Option<SharedMailbox>,
@@ -54,7 +54,7 @@ pub struct Waiter {
 }
 
 impl Waiter {
-    pub fn begin_try(&mut self, operations: &mut Operations) {
+    pub(crate) fn begin_try(&mut self, operations: &mut Operations) {
         self.state = State::Trying;
         self.has_tried = true;
         if self.visit.is_some() {
@@ -71,46 +71,46 @@ impl Waiter {
 
     /// Returns whether a try must be undone if the client leaves. A client with `ONCE` gets the
     /// element when it repeats its command.
-    pub fn may_put_back(&self) -> bool {
+    pub(crate) fn may_put_back(&self) -> bool {
         self.once.is_none() && self.wait.put_back.is_some()
     }
 
     /// Begins the try at the timeout of a command with `ONCE`. The store records the null of a
     /// write, unlike that of `Mode::Try`. This uses up the number, so that no late copy of a try
     /// takes anything.
-    pub fn begin_last_try(&mut self, operations: &mut Operations) {
+    pub(crate) fn begin_last_try(&mut self, operations: &mut Operations) {
         self.call.mode = Mode::Write;
         self.begin_try(operations);
     }
 
-    pub fn places(&self) -> impl Iterator<Item = Place> {
+    pub(crate) fn places(&self) -> impl Iterator<Item = Place> {
         self.wait.keys.iter().map(|key| (self.database, key.clone()))
     }
 
     /// Returns the queue from which it takes elements of a key. `None` if it only reads.
-    pub fn queue(&self, key: &Bytes) -> Option<Queue> {
+    pub(crate) fn queue(&self, key: &Bytes) -> Option<Queue> {
         let takes = !self.call.mode.is_read();
         takes.then(|| Queue { place: (self.database, key.clone()), group: self.wait.group.clone() })
     }
 
     /// Returns whether its server leaves the element of one of its keys to other servers.
-    pub fn is_held(&self, shares: &Shares) -> bool {
+    pub(crate) fn is_held(&self, shares: &Shares) -> bool {
         let mut queues = self.wait.keys.iter().filter_map(|key| self.queue(key));
         shares.has_holds() && queues.any(|queue| shares.is_held(&queue))
     }
 
     /// Returns whether one of its keys may have something for it. This doesn't run the command.
-    pub fn has_chance(&self, dry_run: &DryRun<'_>) -> bool {
+    pub(crate) fn has_chance(&self, dry_run: &DryRun<'_>) -> bool {
         self.wait.keys.iter().any(|key| dry_run.may_wake(key, &self.wait))
     }
 
     /// Runs the command, which takes its element from the dry run. Returns whether it has a reply.
-    pub fn has_reply(&self, dry_run: &mut DryRun<'_>) -> bool {
+    pub(crate) fn has_reply(&self, dry_run: &mut DryRun<'_>) -> bool {
         dry_run.has_reply(self.run, &self.call.words)
     }
 
     /// Returns whether a new waiter tries before the replica has caught up.
-    pub fn tries_at_once(&self, dry_run: &DryRun<'_>) -> bool {
+    pub(crate) fn tries_at_once(&self, dry_run: &DryRun<'_>) -> bool {
         // This is a guest whose try has just found nothing, so the replica may lag.
         if self.has_tried {
             return false;
@@ -126,26 +126,26 @@ impl Waiter {
 
 /// The deadlines of the waiters that sleep, in the order of time.
 #[derive(Default)]
-pub struct Timers(BTreeSet<(Instant, WaiterId)>);
+pub(crate) struct Timers(BTreeSet<(Instant, WaiterId)>);
 
 impl Timers {
-    pub fn start(&mut self, waiter: &Waiter) {
+    pub(crate) fn start(&mut self, waiter: &Waiter) {
         if let Some(deadline) = waiter.deadline {
             self.0.insert((deadline, waiter.id));
         }
     }
 
-    pub fn cancel(&mut self, waiter: &Waiter) {
+    pub(crate) fn cancel(&mut self, waiter: &Waiter) {
         if let Some(deadline) = waiter.deadline {
             self.0.remove(&(deadline, waiter.id));
         }
     }
 
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.0.first().map(|&(deadline, _)| deadline)
     }
 
-    pub fn pop_expired(&mut self, now: Instant) -> Option<WaiterId> {
+    pub(crate) fn pop_expired(&mut self, now: Instant) -> Option<WaiterId> {
         if self.next_deadline()? > now {
             return None;
         }

@@ -1,26 +1,26 @@
 //! Checks that a store takes all keys of a database, before any key is deleted or copied.
 
 use super::share::Share;
-use crate::admin;
-use crate::client::has_groups;
-use crate::output::warn;
-use crate::transfer::Direction;
-use crate::transfer::address::Address;
-use crate::transfer::capacity::{Capacity, Group, TIMEOUT};
-use crate::transfer::copy::Copier;
-use crate::transfer::report::TransferReport;
-use crate::transfer::tally::Tally;
-use crate::transfer::target::{BATCH_BYTES, Target};
-use crate::transfer::wire::{Reply, command, exchange};
+use crate::access::Access;
+use crate::admin::{links, operator::Operator};
+use crate::cli::admin;
+use crate::cli::client::has_groups;
+use crate::cli::output::warn;
+use crate::cli::transfer::Direction;
+use crate::cli::transfer::address::Address;
+use crate::cli::transfer::capacity::{Capacity, Group, TIMEOUT};
+use crate::cli::transfer::copy::Copier;
+use crate::cli::transfer::report::TransferReport;
+use crate::cli::transfer::tally::Tally;
+use crate::cli::transfer::target::{BATCH_BYTES, Target};
+use crate::cli::transfer::wire::{Reply, command, exchange};
 use kvraft_engine::slots::{SLOTS, slot_of, slot_of_database};
 use kvraft_host::resp::ErrorReply;
-use kvraft_server::access::Access;
-use kvraft_server::admin::{links, operator::Operator};
 use kvraft_store::{MAX_VALUE, OVERHEAD};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `deletes` says whether the selected database has keys that the restore will delete.
-pub fn check(
+pub(crate) fn check(
     shares: &[Share],
     target: &mut Target,
     database: u8,

@@ -1,18 +1,18 @@
 //! Takes one database out of a backup, and serves it on this machine.
 
-use crate::output::Progress;
-use crate::spool::Spool;
-use crate::transfer::Direction;
-use crate::transfer::address::Address;
-use crate::transfer::link::Link;
-use crate::transfer::source::Source;
+use crate::cli::output::Progress;
+use crate::cli::spool::Spool;
+use crate::cli::transfer::Direction;
+use crate::cli::transfer::address::Address;
+use crate::cli::transfer::link::Link;
+use crate::cli::transfer::source::Source;
+use crate::serve::Serve;
+use crate::{BackupWriter, Running};
 use clap::Parser;
 use kvraft_engine::OfflineState;
 use kvraft_engine::slots::{SLOTS, slot_of};
 use kvraft_host::client_name;
 use kvraft_host::operator::backup::states_in_backup;
-use kvraft_server::serve::Serve;
-use kvraft_server::{BackupWriter, Running};
 use kvraft_store::{OVERHEAD, Store};
 use labrpc::private_file;
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ const OPTIONS: [&str; 5] =
     ["serve", "--id=1", "--log-limit=1MiB", "--max-value=256MiB", "--max-reply=1GiB"];
 
 /// What one group of a backup has of a database: all of it, unless it is split.
-pub struct Share {
+pub(crate) struct Share {
     /// Has a data directory with these keys in database 0.
     spool: Spool,
     pub keys: u64,
@@ -47,7 +47,7 @@ pub struct Share {
 }
 
 /// Checks a whole backup, and returns the shares of a database. Fails if it has no keys.
-pub fn extract(file: &Path, database: u8) -> Result<Vec<Share>, String> {
+pub(crate) fn extract(file: &Path, database: u8) -> Result<Vec<Share>, String> {
     let mut progress = Progress::default();
     progress.show("loads the backup");
     let (mut shares, mut numbers) = (Vec::new(), BTreeSet::new());
@@ -98,7 +98,7 @@ impl Share {
     }
 
     /// Returns a source with these keys, which works until its server is dropped.
-    pub fn open(&self) -> Result<(Running<Store>, Source), String> {
+    pub(crate) fn open(&self) -> Result<(Running<Store>, Source), String> {
         let (server, address) = self.serve()?;
         let mut link = Link::new(Direction::Export, vec![address], MAX_START);
         // The start of this server is no reason to wait that concerns the user.
@@ -114,7 +114,7 @@ impl Share {
         if path("data").exists() {
             fs::remove_dir_all(path("data")).map_err(|it| failed(it.to_string()))?;
         }
-        kvraft_server::restore(&self.spool.file(), &path("data"), Store::default())?;
+        crate::restore(&self.spool.file(), &path("data"), Store::default())?;
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(|it| failed(it.to_string()))?;
         let password = u128::from_le_bytes(random).to_string();

@@ -26,7 +26,7 @@ pub(super) struct RangeSize {
 }
 
 impl RangeSize {
-    pub fn of_database(number: u8, bytes: u64) -> Self {
+    pub(crate) fn of_database(number: u8, bytes: u64) -> Self {
         let slot = slot_of_database(number);
         Self { slots: slot..slot + 1, bytes, has_database: bytes > 0 }
     }

@@ -36,32 +36,29 @@ pub enum ErrorKind {
         lost: Vec<u32>,
     },
     /// An address, a slot, a database, a group or an option is invalid, or the addresses belong to
-    /// different stores. Added in version 0.8.0.
+    /// different stores.
     Invalid,
     /// A server or a majority hasn't answered in time, or another change was faster. The plan may
-    /// have changed, and the call can be repeated. Added in version 0.8.0.
+    /// have changed, and the call can be repeated.
     Unavailable,
-    /// The password or the certificates don't fit a server. Added in version 0.8.0.
+    /// The password or the certificates don't fit a server.
     Denied,
-    /// The first join lacks the choice whether to split database 0. Nothing has changed. Added in
-    /// version 0.8.0.
+    /// The first join lacks the choice whether to split database 0. Nothing has changed.
     NeedsLayout,
-    /// A join would take something else from clients. Nothing has changed. Added in version 0.8.0.
+    /// A join would take something else from clients. Nothing has changed.
     BreaksClients,
-    /// A wait has ended before all slots were served in their places. The moves go on. Added in
-    /// version 0.8.0.
+    /// A wait has ended before all slots were served in their places. The moves go on.
     StillMoving,
-    /// A later plan undoes the change that was awaited. Added in version 0.8.0.
+    /// A later plan undoes the change that was awaited.
     Undone,
-    /// A group was given up with its keys, so the change that was awaited lacks them. Added in
-    /// version 0.8.0.
+    /// A group was given up with its keys, so the change that was awaited lacks them.
     GroupLost,
     /// Any other reason. Later versions may give some of these a kind of their own.
     Other,
 }
 
 impl Error {
-    #[doc(hidden)]
+    /// Creates an error.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }
@@ -82,7 +79,6 @@ impl Error {
     }
 
     /// Returns the text for a user of the program `kvraft`.
-    #[doc(hidden)]
     pub fn for_command_line(self) -> String {
         let Self { kind, message } = self;
         match kind {

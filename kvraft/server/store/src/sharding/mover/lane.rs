@@ -13,7 +13,7 @@ use labrpc::{Context, Instant};
 use std::time::Duration;
 
 /// How long a lane waits when there is nothing to do, or after a refusal.
-pub const PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 
 /// How long it waits after a receiver has refused a database. Each new copy is an entry in its log.
 const PAUSE_OF_COPIES: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ const PAUSE_OF_COPIES: Duration = Duration::from_secs(1);
 /// 3. The new copy has the same parcel.
 const SPACE_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub struct Lane {
+pub(crate) struct Lane {
     pub client: ClientId,
     pub seq: Seq,
     pub step: Step,
@@ -47,7 +47,7 @@ pub struct Lane {
 
 /// The [state of the move](super#the-states-of-a-move) in a lane.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Step {
+pub(crate) enum Step {
     /// Has nothing to remember. An operation at its own group may be under way.
     Idle,
     /// Sends the plan with this version.
@@ -69,7 +69,7 @@ pub enum Step {
 }
 
 impl Lane {
-    pub fn new(client: ClientId, now: Instant) -> Self {
+    pub(crate) fn new(client: ClientId, now: Instant) -> Self {
         Self {
             client,
             seq: Seq::default(),
@@ -86,7 +86,7 @@ impl Lane {
     }
 
     /// Takes the response to a step, and returns the step that must follow.
-    pub fn on_done<M>(
+    pub(crate) fn on_done<M>(
         &mut self,
         cx: &mut Context<'_, M>,
         to: GroupId,
@@ -118,7 +118,7 @@ impl Lane {
     }
 
     /// Pauses after a step that wasn't done, and returns the step that must follow.
-    pub fn on_failure<M>(
+    pub(crate) fn on_failure<M>(
         &mut self,
         cx: &mut Context<'_, M>,
         to: GroupId,
@@ -148,7 +148,7 @@ impl Lane {
     }
 
     /// Ends the copy, if there is one. The answer to its last operation then means nothing.
-    pub fn end_transfer(&mut self, store: &mut Store) {
+    pub(crate) fn end_transfer(&mut self, store: &mut Store) {
         let Some(transfer) = self.transfer.take() else { return };
         transfer.copy.end(store);
         // A slot that is given without its copy would wait for a whole new one.
@@ -158,7 +158,7 @@ impl Lane {
     }
 
     /// Panics unless the [invariants](super#invariants) hold.
-    pub fn check_invariants(&self, to: GroupId) {
+    pub(crate) fn check_invariants(&self, to: GroupId) {
         let Self { step, is_busy, .. } = self;
         let copy = self.transfer.as_ref().map(|it| it.copy.target());
         let fits_copy = |run: &Run| {

@@ -13,7 +13,7 @@ const DELETE_LEFTOVERS: GroupOp = GroupOp::Forget { slots: 0..0, number: 0 };
 
 /// Neighbouring slots with the same number, which move together.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Run {
+pub(crate) struct Run {
     pub slots: Range<Slot>,
     /// Their number in this replica. `Give` raises it by one.
     pub number: u64,
@@ -31,18 +31,18 @@ struct Sighting {
 
 /// The state of this leader's replica.
 #[derive(Clone, Copy)]
-pub struct Own<'a> {
+pub(crate) struct Own<'a> {
     pub group: &'a Membership,
     pub store: &'a Store,
 }
 
 impl<'a> Own<'a> {
-    pub fn of(store: &'a Store) -> Self {
+    pub(crate) fn of(store: &'a Store) -> Self {
         Self { group: store.membership().expect("only a group moves slots"), store }
     }
 
     /// Returns the slots that are given to a group but not forgotten yet, and their new number.
-    pub fn leaving_for(self, to: GroupId) -> Option<Run> {
+    pub(crate) fn leaving_for(self, to: GroupId) -> Option<Run> {
         let mut runs = self.group.slots().runs();
         let (slots, it) = runs.find(|(_, it)| it.is(Phase::Leaving) && it.group == to)?;
         Some(Run { slots, number: it.place.number })
@@ -57,7 +57,7 @@ impl<'a> Own<'a> {
 
     /// Returns the next slots without databases for a group, and their number: one slot, or as many
     /// as have `bytes` together.
-    pub fn next_slots(self, to: GroupId, bytes: usize) -> Option<Run> {
+    pub(crate) fn next_slots(self, to: GroupId, bytes: usize) -> Option<Run> {
         let (slots, number) =
             self.wished_for(to).find_map(|(run, it)| Some((self.without_databases(run)?, it)))?;
         let mut total = 0;
@@ -77,13 +77,13 @@ impl<'a> Own<'a> {
     }
 
     /// Returns the databases that are served here but wanted at a group.
-    pub fn databases_for(self, to: GroupId) -> Vec<u8> {
+    pub(crate) fn databases_for(self, to: GroupId) -> Vec<u8> {
         self.wished_for(to).flat_map(|(slots, _)| self.store.databases_in(slots)).collect()
     }
 
     /// Returns the number that the present or the next move of a database to a group gives its
     /// slot. Returns `None` if the database doesn't move there.
-    pub fn number_of_move(self, database: u8, to: GroupId) -> Option<u64> {
+    pub(crate) fn number_of_move(self, database: u8, to: GroupId) -> Option<u64> {
         let slot = slot_of_database(database);
         let here = self.group.slots().get(slot);
         if here.is(Phase::Leaving) && here.group == to {
@@ -94,7 +94,7 @@ impl<'a> Own<'a> {
     }
 
     /// Returns how many groups still have slots for a group, including this one.
-    pub fn senders_to(self, to: GroupId, view: &View) -> u32 {
+    pub(crate) fn senders_to(self, to: GroupId, view: &View) -> u32 {
         let others = view.groups.values().filter(|it| it.me() != to && it.me() != self.group.me());
         let sends = |group| Own { group, store: self.store }.wished_for(to).next().is_some();
         1 + others.filter(|group| sends(group)).count() as u32
@@ -102,13 +102,13 @@ impl<'a> Own<'a> {
 
     /// Returns whether no client waits for an operation of this group. The slots of a lost group
     /// can be revived only after all leftovers are deleted.
-    pub fn can_wait(self, op: &GroupOp) -> bool {
+    pub(crate) fn can_wait(self, op: &GroupOp) -> bool {
         let has_loss = self.group.plan().groups.iter().any(|it| it.standing == Standing::Lost);
         *op == DELETE_LEFTOVERS && !has_loss
     }
 
     /// Returns what the group has to do in its own log, apart from moves.
-    pub fn next_own_op(self, view: &mut View) -> Option<GroupOp> {
+    pub(crate) fn next_own_op(self, view: &mut View) -> Option<GroupOp> {
         let (plan, me) = (self.group.plan(), self.group.me());
         if let Some(later) = view.plan.as_ref().filter(|it| it.version > plan.version) {
             return Some(GroupOp::Adopt(later.clone()));
@@ -176,7 +176,7 @@ impl<'a> Own<'a> {
     }
 
     /// Returns whether the group is lost, and back. It keeps what it has, for people to look at.
-    pub fn is_back(self) -> bool {
+    pub(crate) fn is_back(self) -> bool {
         !self.group.is_living() && self.group.slots().runs().any(|(_, it)| it.is(Phase::Serving))
     }
 

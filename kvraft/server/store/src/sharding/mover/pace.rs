@@ -25,7 +25,7 @@ const WINDOW: Duration = Duration::from_millis(200);
 const LOAD_MEMORY: Duration = Duration::from_secs(2);
 
 /// Decides when the next portion of a move or of an index may begin.
-pub struct Pace {
+pub(crate) struct Pace {
     /// When the present window began, and the count of requests then.
     window: Option<(Instant, u64)>,
     /// How many requests in that window aren't from clients.
@@ -38,7 +38,7 @@ pub struct Pace {
 }
 
 impl Pace {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             window: None,
             discounted: 0,
@@ -50,12 +50,12 @@ impl Pace {
     }
 
     /// Returns whether it is time to call [`on_count`](Self::on_count).
-    pub fn needs_count(&self, now: Instant) -> bool {
+    pub(crate) fn needs_count(&self, now: Instant) -> bool {
         self.window.is_none_or(|(began, _)| now >= began + WINDOW)
     }
 
     /// Takes the number of all requests so far, and begins the next window.
-    pub fn on_count(&mut self, now: Instant, count: u64) {
+    pub(crate) fn on_count(&mut self, now: Instant, count: u64) {
         if let Some((began, before)) = self.window {
             let requests = count.saturating_sub(before).saturating_sub(self.discounted);
             let is_busy = requests as f64 >= LOAD_PER_SECOND * now.since(began).as_secs_f64();
@@ -70,13 +70,13 @@ impl Pace {
     }
 
     /// Keeps some requests from counting as load.
-    pub fn discount(&mut self, requests: u64) {
+    pub(crate) fn discount(&mut self, requests: u64) {
         self.discounted += requests;
     }
 
     /// Notes work that has just ended, at a leader whose time `senders` groups share. Time in which
     /// several operations were under way counts once.
-    pub fn on_work(&mut self, began: Instant, now: Instant, senders: u32) {
+    pub(crate) fn on_work(&mut self, began: Instant, now: Instant, senders: u32) {
         let began = began.max(self.worked_until);
         self.worked_until = now;
         if now < self.loaded_until {
@@ -86,14 +86,14 @@ impl Pace {
     }
 
     /// Returns when the present pause ends, or when the last one has ended.
-    pub fn resume_at(&self) -> Instant {
+    pub(crate) fn resume_at(&self) -> Instant {
         self.resume_at
     }
 }
 
 /// Estimates how many requests a leader has had. It errs on the low side.
 #[derive(Default)]
-pub struct RequestCounter {
+pub(crate) struct RequestCounter {
     waiting: usize,
     arrivals: u64,
     writes: u64,
@@ -102,14 +102,14 @@ pub struct RequestCounter {
 
 impl RequestCounter {
     /// Takes the number of requests that wait after a step. Reads leave no other trace.
-    pub fn on_step(&mut self, waiting: usize) {
+    pub(crate) fn on_step(&mut self, waiting: usize) {
         self.arrivals += waiting.saturating_sub(self.waiting) as u64;
         self.waiting = waiting;
     }
 
     /// Returns the count so far. `writes` is the highest count of writes of any group, so it also
     /// shows the load of a receiver.
-    pub fn count(&mut self, writes: u64) -> u64 {
+    pub(crate) fn count(&mut self, writes: u64) -> u64 {
         let new = self.arrivals.max(writes.saturating_sub(self.writes));
         self.count = self.count.wrapping_add(new);
         self.arrivals = 0;

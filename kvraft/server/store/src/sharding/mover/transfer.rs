@@ -9,7 +9,7 @@ use labrpc::Instant;
 
 /// How much a parcel may have.
 #[derive(Clone, Copy)]
-pub struct ParcelSize {
+pub(crate) struct ParcelSize {
     /// Bytes of the changes that clients have made.
     pub changes: usize,
     /// Bytes of keys that are sent for the first time.
@@ -17,7 +17,7 @@ pub struct ParcelSize {
 }
 
 /// What a copy needs next, while the database is served.
-pub enum Next {
+pub(crate) enum Next {
     /// The receiver must store a parcel, which has this many bytes of new keys.
     Send(GroupOp, usize),
     /// The receiver must say whether it has room for the database.
@@ -38,7 +38,7 @@ enum Stage {
 }
 
 /// A copy of a database to one group.
-pub struct Transfer {
+pub(crate) struct Transfer {
     pub copy: Outgoing,
     /// When the leader has proposed `Give`.
     pub given_at: Option<Instant>,
@@ -48,28 +48,28 @@ pub struct Transfer {
 }
 
 impl Transfer {
-    pub fn new(copy: Outgoing, first_size: usize) -> Self {
+    pub(crate) fn new(copy: Outgoing, first_size: usize) -> Self {
         Self { copy, given_at: None, stage: Stage::Opening, first_size }
     }
 
-    pub fn on_free_space(&mut self) {
+    pub(crate) fn on_free_space(&mut self) {
         self.stage = Stage::Copying;
     }
 
-    pub fn on_receipt(&mut self, receipt: &Receipt) {
+    pub(crate) fn on_receipt(&mut self, receipt: &Receipt) {
         match receipt {
             Receipt::ContinueAfter(_) => self.copy.on_confirmed(),
             Receipt::Complete => self.stage = Stage::Complete,
         }
     }
 
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.stage == Stage::Complete
     }
 
     /// Returns whether a copy with pauses might never end. Either the database grows at least half
     /// as fast as it is sent, or clients replace what was sent, as in a queue.
-    pub fn is_behind(&self, store: &Store) -> bool {
+    pub(crate) fn is_behind(&self, store: &Store) -> bool {
         let size = store.database(self.copy.target().0).size();
         let walked = self.copy.walked_bytes(store);
         walked < 2 * size.saturating_sub(self.first_size) || walked > size
@@ -77,7 +77,7 @@ impl Transfer {
 
     /// Returns the next step before `Give`. `may_walk` tells whether the plan's speed and the load
     /// allow more keys. It doesn't limit changes: they would pile up.
-    pub fn next(
+    pub(crate) fn next(
         &mut self,
         store: &mut Store,
         mut size: ParcelSize,

@@ -7,10 +7,10 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 /// How many bytes a change copies at least. A draft copies shorter strings as a whole.
-pub const PAGE: usize = 1 << 10;
+pub(crate) const PAGE: usize = 1 << 10;
 
 /// The pages in which a string differs from an old one. Zeros follow the end of the old string.
-pub struct Patch<'a> {
+pub(crate) struct Patch<'a> {
     old: &'a [u8],
     length: usize,
     /// By their numbers. Each has [`PAGE`] bytes.
@@ -20,16 +20,16 @@ pub struct Patch<'a> {
 }
 
 impl<'a> Patch<'a> {
-    pub fn new(old: &'a [u8]) -> Self {
+    pub(crate) fn new(old: &'a [u8]) -> Self {
         Self { old, length: old.len(), pages: BTreeMap::new(), whole: OnceCell::new() }
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.length
     }
 
     /// Writes `part` at an offset. The string grows if necessary.
-    pub fn write(&mut self, mut offset: usize, mut part: &[u8]) {
+    pub(crate) fn write(&mut self, mut offset: usize, mut part: &[u8]) {
         self.whole.take();
         self.length = self.length.max(offset + part.len());
         while !part.is_empty() {
@@ -47,7 +47,7 @@ impl<'a> Patch<'a> {
     }
 
     /// Fills `part` with the bytes from an offset on, and with zeros after the end.
-    pub fn read(&self, offset: usize, part: &mut [u8]) {
+    pub(crate) fn read(&self, offset: usize, part: &mut [u8]) {
         read_padded(self.old, offset, part);
         let end = offset + part.len();
         for (number, page) in self.pages.range(offset / PAGE..end.div_ceil(PAGE)) {
@@ -58,7 +58,7 @@ impl<'a> Patch<'a> {
     }
 
     /// Returns the whole string. The first call after a change copies it.
-    pub fn value(&self) -> &Value {
+    pub(crate) fn value(&self) -> &Value {
         self.whole.get_or_init(|| {
             let mut string = vec![0; self.length];
             self.read(0, &mut string);
@@ -67,13 +67,13 @@ impl<'a> Patch<'a> {
     }
 
     /// Removes and returns the whole string, if it has been copied.
-    pub fn take_value(&mut self) -> Option<Value> {
+    pub(crate) fn take_value(&mut self) -> Option<Value> {
         self.whole.take()
     }
 }
 
 /// Fills `part` with the bytes of a string from an offset on, and with zeros after its end.
-pub fn read_padded(string: &[u8], offset: usize, part: &mut [u8]) {
+pub(crate) fn read_padded(string: &[u8], offset: usize, part: &mut [u8]) {
     let rest = string.get(offset..).unwrap_or_default();
     let (inside, beyond) = part.split_at_mut(rest.len().min(part.len()));
     inside.copy_from_slice(&rest[..inside.len()]);

@@ -8,11 +8,11 @@ const _: () = assert!(MAX_LEAF <= u64::BITS as usize, "each entry needs a bit");
 
 /// The lowest number of each leaf, with its key. So the first one is the lowest of the whole map,
 /// although only one of about 45 keys is here.
-pub type Minima = BTreeSet<(u64, Bytes)>;
+pub(crate) type Minima = BTreeSet<(u64, Bytes)>;
 
 /// The numbers of one leaf, at the places of their entries.
 #[derive(Clone, Default)]
-pub struct Column {
+pub(crate) struct Column {
     /// Ends at or after the last entry that has a number.
     numbers: Vec<u64>,
     /// A bit for each entry that has a number.
@@ -24,12 +24,12 @@ pub struct Column {
 
 impl Column {
     #[inline]
-    pub fn get(&self, at: usize) -> Option<u64> {
+    pub(crate) fn get(&self, at: usize) -> Option<u64> {
         if self.present >> at & 1 == 1 { Some(self.numbers[at]) } else { None }
     }
 
     /// Returns the lowest number from `least` on, and the first place that has it.
-    pub fn lowest_from(&self, least: u64) -> Option<(u64, usize)> {
+    pub(crate) fn lowest_from(&self, least: u64) -> Option<(u64, usize)> {
         let mut lowest = None;
         for at in 0..self.numbers.len() {
             if let Some(number) = self.get(at)
@@ -43,11 +43,11 @@ impl Column {
     }
 
     /// Returns whether all `entries` of the leaf have numbers up to `most`.
-    pub fn are_all_up_to(&self, entries: usize, most: u64) -> bool {
+    pub(crate) fn are_all_up_to(&self, entries: usize, most: u64) -> bool {
         self.present.count_ones() as usize == entries && self.highest <= most
     }
 
-    pub fn set<V>(
+    pub(crate) fn set<V>(
         &mut self,
         at: usize,
         number: Option<u64>,
@@ -78,7 +78,7 @@ impl Column {
     }
 
     /// Makes a place for a new entry, which has no number.
-    pub fn insert(&mut self, at: usize) {
+    pub(crate) fn insert(&mut self, at: usize) {
         if at < self.numbers.len() {
             if self.numbers.len() == self.numbers.capacity() {
                 self.numbers.reserve_exact(GROWTH);
@@ -90,7 +90,7 @@ impl Column {
     }
 
     /// Removes the place of an entry, which must still be among the `entries`.
-    pub fn remove<V>(&mut self, at: usize, entries: &[(Bytes, V)], minima: &mut Minima) {
+    pub(crate) fn remove<V>(&mut self, at: usize, entries: &[(Bytes, V)], minima: &mut Minima) {
         self.set(at, None, entries, minima);
         if at < self.numbers.len() {
             self.numbers.remove(at);
@@ -103,7 +103,12 @@ impl Column {
     }
 
     /// Returns the column of the `entries` from `at` on, which will be a leaf of their own.
-    pub fn split_off<V>(&mut self, at: usize, entries: &[(Bytes, V)], minima: &mut Minima) -> Self {
+    pub(crate) fn split_off<V>(
+        &mut self,
+        at: usize,
+        entries: &[(Bytes, V)],
+        minima: &mut Minima,
+    ) -> Self {
         let numbers = self.numbers.split_off(at.min(self.numbers.len()));
         let mut upper = Self { numbers, present: self.present >> at, ..Self::default() };
         self.numbers.shrink_to_fit();
@@ -115,7 +120,7 @@ impl Column {
     }
 
     /// Panics if the column doesn't know its extremes. Adds its minimum to `minima`.
-    pub fn check<V>(&self, entries: &[(Bytes, V)], minima: &mut Minima) {
+    pub(crate) fn check<V>(&self, entries: &[(Bytes, V)], minima: &mut Minima) {
         let mut right = self.clone();
         right.find_extremes(entries, minima);
         assert_eq!((self.lowest(), self.highest), (right.lowest(), right.highest));

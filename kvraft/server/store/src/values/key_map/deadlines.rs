@@ -7,12 +7,12 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 impl<V> Entry<'_, V> {
     #[inline]
-    pub fn deadline(self) -> Option<u64> {
+    pub(crate) fn deadline(self) -> Option<u64> {
         self.leaf.columns.as_ref()?.deadlines.get(self.at)
     }
 
     #[inline]
-    pub fn is_expired(self, now: u64) -> bool {
+    pub(crate) fn is_expired(self, now: u64) -> bool {
         self.deadline().is_some_and(|it| it <= now)
     }
 }
@@ -24,12 +24,12 @@ impl<V> Leaf<V> {
 }
 
 impl<V> KeyMap<V> {
-    pub fn deadline(&self, key: &[u8]) -> Option<u64> {
+    pub(crate) fn deadline(&self, key: &[u8]) -> Option<u64> {
         if self.by_deadline.is_empty() { None } else { self.entry(key)?.deadline() }
     }
 
     /// Sets or removes the deadline of a key, unless the key is missing.
-    pub fn set_deadline(&mut self, key: &Bytes, deadline: Option<u64>) {
+    pub(crate) fn set_deadline(&mut self, key: &Bytes, deadline: Option<u64>) {
         if deadline.is_none() && self.by_deadline.is_empty() {
             return;
         }
@@ -42,7 +42,7 @@ impl<V> KeyMap<V> {
     }
 
     /// Returns the lowest of the keys with the earliest deadline.
-    pub fn first_to_expire(&self) -> Option<&Bytes> {
+    pub(crate) fn first_to_expire(&self) -> Option<&Bytes> {
         self.by_deadline.first().map(|(_, key)| key)
     }
 
@@ -51,7 +51,7 @@ impl<V> KeyMap<V> {
     ///
     /// Where leaves begin differs between replicas, and no response may depend on it. So a key that
     /// hasn't expired is always followed by its neighbour.
-    pub fn mostly_live_keys<'a>(
+    pub(crate) fn mostly_live_keys<'a>(
         &'a self,
         after: Option<&'a [u8]>,
         now: u64,
@@ -66,7 +66,7 @@ impl<V> KeyMap<V> {
     }
 
     /// Returns how many keys haven't expired by `now`.
-    pub fn count_live(&self, now: u64) -> usize {
+    pub(crate) fn count_live(&self, now: u64) -> usize {
         if self.by_deadline.first().is_none_or(|(first, _)| *first > now) {
             return self.len;
         }

@@ -10,14 +10,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// What a read can change. A draft reads through a shared reference, and the store must be `Sync`.
 #[derive(Default)]
-pub struct Locked<T>(Mutex<T>);
+pub(crate) struct Locked<T>(Mutex<T>);
 
 impl<T> Locked<T> {
-    pub fn lock(&self) -> MutexGuard<'_, T> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn get_mut(&mut self) -> &mut T {
+    pub(crate) fn get_mut(&mut self) -> &mut T {
         self.0.get_mut().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -29,7 +29,7 @@ impl<T: Clone> Clone for Locked<T> {
 }
 
 #[derive(Clone, Default)]
-pub struct Uses {
+pub(crate) struct Uses {
     /// The number of the latest use. No two uses have the same one.
     latest: u64,
     pub minima: Minima,
@@ -37,14 +37,14 @@ pub struct Uses {
 
 impl<V> Entry<'_, V> {
     /// Returns the number of its last use, or `None` if it isn't in the order.
-    pub fn last_use(self) -> Option<u64> {
+    pub(crate) fn last_use(self) -> Option<u64> {
         self.leaf.columns.as_ref()?.uses.lock().get(self.at)
     }
 }
 
 impl<V> KeyMap<V> {
     /// Makes a key the most recently used one, or takes it out of the order.
-    pub fn set_evictable(&mut self, key: &Bytes, is_evictable: bool) {
+    pub(crate) fn set_evictable(&mut self, key: &Bytes, is_evictable: bool) {
         if let Some((Leaf { entries, columns }, at)) = find_mut(&mut self.leaves, key)
             && (is_evictable || columns.is_some())
         {
@@ -57,7 +57,7 @@ impl<V> KeyMap<V> {
 
     /// Makes an entry of this map the most recently used one, if it is in the order.
     #[inline(never)]
-    pub fn touch(&self, Entry { leaf, at }: Entry<'_, V>) {
+    pub(crate) fn touch(&self, Entry { leaf, at }: Entry<'_, V>) {
         let Some(columns) = &leaf.columns else { return };
         let Uses { latest, minima } = &mut *self.uses.lock();
         let mut column = columns.uses.lock();
@@ -67,14 +67,14 @@ impl<V> KeyMap<V> {
         }
     }
 
-    pub fn least_recently_used(&self) -> LeastRecentlyUsed<'_, V> {
+    pub(crate) fn least_recently_used(&self) -> LeastRecentlyUsed<'_, V> {
         LeastRecentlyUsed { map: self, next: 0, begun: BTreeMap::new() }
     }
 }
 
 /// Iterates over the keys in the order, by merging the leaves. Keys that it hasn't reached may be
 /// touched meanwhile.
-pub struct LeastRecentlyUsed<'a, V> {
+pub(crate) struct LeastRecentlyUsed<'a, V> {
     map: &'a KeyMap<V>,
     /// All lower uses are passed.
     next: u64,

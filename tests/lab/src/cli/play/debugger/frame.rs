@@ -24,14 +24,14 @@ const MAX_NOTES: usize = 20;
 
 /// A run, as the address of the page has it. The numbers of JavaScript are too short for a seed.
 #[derive(PartialEq, Serialize, Deserialize)]
-pub struct Plan {
+pub(crate) struct Plan {
     servers: String,
     seed: String,
     steps: Vec<String>,
 }
 
 impl Plan {
-    pub fn new(servers: usize, seed: u64, steps: &[Action]) -> Self {
+    pub(crate) fn new(servers: usize, seed: u64, steps: &[Action]) -> Self {
         let steps = steps.iter().map(step::word).collect();
         Self { servers: servers.to_string(), seed: seed.to_string(), steps }
     }
@@ -49,7 +49,7 @@ impl Plan {
         Ok((Settings { raft, servers, seed }, steps?))
     }
 
-    pub fn play(&self, raft: RaftImpl) -> Frame {
+    pub(crate) fn play(&self, raft: RaftImpl) -> Frame {
         match self.parse(raft) {
             Ok((settings, steps)) => Frame::of(settings, steps),
             Err(why) => {
@@ -61,7 +61,7 @@ impl Plan {
 }
 
 #[derive(Default, Serialize)]
-pub struct Frame {
+pub(crate) struct Frame {
     /// The steps that were begun.
     pub steps: Vec<Step>,
     pub messages: Vec<Message>,
@@ -75,19 +75,19 @@ pub struct Frame {
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct Failure {
+pub(crate) struct Failure {
     pub property: String,
     pub facts: String,
 }
 
 impl Failure {
-    pub fn of(outcome: Outcome) -> Option<Self> {
+    pub(crate) fn of(outcome: Outcome) -> Option<Self> {
         outcome.err().map(|it| Self { property: it.property, facts: it.facts })
     }
 }
 
 #[derive(Default, Serialize)]
-pub struct Step {
+pub(crate) struct Step {
     pub sentence: String,
     pub message: Option<usize>,
     /// What has changed, with a sentence for each server.
@@ -96,7 +96,7 @@ pub struct Step {
 }
 
 #[derive(Serialize)]
-pub struct Message {
+pub(crate) struct Message {
     to: usize,
     name: String,
     pub text: String,
@@ -129,7 +129,7 @@ struct Server {
 }
 
 impl Frame {
-    pub fn of(settings: Settings, steps: Vec<Action>) -> Self {
+    pub(crate) fn of(settings: Settings, steps: Vec<Action>) -> Self {
         let frame = Self::ending_at(steps.len(), settings, steps.clone());
         let has_ended_early = (1..steps.len()).contains(&frame.steps.len());
         if has_ended_early { Self::ending_at(frame.steps.len(), settings, steps) } else { frame }

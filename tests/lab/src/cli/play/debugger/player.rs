@@ -21,7 +21,7 @@ const CHECKS: u32 = 100;
 
 /// All that decides a run, except its steps.
 #[derive(Clone, Copy)]
-pub struct Settings {
+pub(crate) struct Settings {
     pub raft: RaftImpl,
     pub servers: usize,
     pub seed: u64,
@@ -29,10 +29,10 @@ pub struct Settings {
 
 /// What a run has found so far. Never call the code under test with the lock: it may hang.
 #[derive(Default)]
-pub struct Shared<T>(Mutex<T>);
+pub(crate) struct Shared<T>(Mutex<T>);
 
 impl<T> Shared<T> {
-    pub fn lock(&self) -> MutexGuard<'_, T> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -40,7 +40,7 @@ impl<T> Shared<T> {
 impl Settings {
     /// Boots a cluster on another thread, and lets `work` control it. Returns what `work` has
     /// found, even if it panics or hangs. A thread that hangs is left behind.
-    pub fn run<T: Default + Send + 'static>(
+    pub(crate) fn run<T: Default + Send + 'static>(
         self,
         trace: Trace,
         work: impl FnOnce(RaftLab, Arc<Shared<T>>) -> Outcome + Clone + Send + 'static,
@@ -137,7 +137,7 @@ impl Listener for History {
 }
 
 /// A cluster that makes one step at a time.
-pub struct Player {
+pub(crate) struct Player {
     pub lab: RaftLab,
     /// `None` after [`Action::Release`].
     cluster: Option<ManualCluster>,
@@ -145,28 +145,28 @@ pub struct Player {
 }
 
 impl Player {
-    pub fn new(lab: RaftLab) -> Self {
+    pub(crate) fn new(lab: RaftLab) -> Self {
         let history = Rc::new(History::default());
         ManualCluster::listen(&lab, history.clone());
         Self { cluster: Some(ManualCluster::new(&lab)), lab, history }
     }
 
     /// Returns the messages from this number on.
-    pub fn sent_since(&self, number: usize) -> Vec<Rc<Sent>> {
+    pub(crate) fn sent_since(&self, number: usize) -> Vec<Rc<Sent>> {
         self.history.sent.borrow()[number..].to_vec()
     }
 
     /// Returns the simple steps that were made since the last call.
-    pub fn take_parts(&self) -> Vec<Action> {
+    pub(crate) fn take_parts(&self) -> Vec<Action> {
         self.history.parts.take()
     }
 
-    pub fn time_to_timer(&self, server: usize) -> Option<Duration> {
+    pub(crate) fn time_to_timer(&self, server: usize) -> Option<Duration> {
         self.cluster.as_ref()?.time_to_timer(server)
     }
 
     /// Says why a step is impossible now, or would blame a correct Raft.
-    pub fn check(&self, step: &Action) -> Result<(), String> {
+    pub(crate) fn check(&self, step: &Action) -> Result<(), String> {
         let cluster = self.cluster.as_ref().ok_or("the run has ended")?;
         let mut needed = step::servers(step);
         if let Some(number) = step::message(step) {
@@ -200,7 +200,7 @@ impl Player {
     }
 
     /// Makes a step that has passed the [check](Self::check).
-    pub fn step(&mut self, step: &Action) -> Outcome {
+    pub(crate) fn step(&mut self, step: &Action) -> Outcome {
         catch_panic(|| self.dispatch(step))
     }
 

@@ -29,7 +29,7 @@ const STYLE: [&str; 3] =
 const SCRIPT: [&str; 3] =
     [include_str!("page/shared.js"), include_str!("page/terms.js"), include_str!("page/page.js")];
 
-pub struct Server {
+pub(crate) struct Server {
     pub port: u16,
     /// The run that the page begins with.
     pub start: Plan,
@@ -102,7 +102,7 @@ impl Head {
 
 impl Server {
     /// Never returns.
-    pub fn serve(&self, listener: &TcpListener) {
+    pub(crate) fn serve(&self, listener: &TcpListener) {
         thread::scope(|scope| {
             for _ in 0..THREADS {
                 scope.spawn(|| {
@@ -142,7 +142,7 @@ impl Server {
         self.check_site(head)?;
         let method = if head.method == "HEAD" { "GET" } else { &head.method };
         let (content_type, body) = match (method, head.path.as_str()) {
-            ("GET", "/") => ("text/html", PAGE.replace("{{version}}", labgob::internal::RELEASE)),
+            ("GET", "/") => ("text/html", PAGE.replace("{{version}}", env!("CARGO_PKG_VERSION"))),
             ("GET", "/page.css") => ("text/css", STYLE.concat()),
             ("GET", "/page.js") => ("text/javascript", SCRIPT.concat()),
             ("GET", "/start") => ("application/json", json!(self.start).to_string()),

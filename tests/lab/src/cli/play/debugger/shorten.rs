@@ -52,7 +52,7 @@ struct Run {
     events: u64,
 }
 
-pub struct Shortened {
+pub(crate) struct Shortened {
     pub steps: Vec<Action>,
     /// The number of simple steps in the whole run.
     pub original_length: usize,
@@ -61,7 +61,11 @@ pub struct Shortened {
 }
 
 /// Returns `None` if the steps alone don't lead to the failure.
-pub fn shorten(settings: Settings, steps: &[Action], failure: &Failure) -> Option<Shortened> {
+pub(crate) fn shorten(
+    settings: Settings,
+    steps: &[Action],
+    failure: &Failure,
+) -> Option<Shortened> {
     let mut search = Search { settings, failure, best: Arc::default(), events: 0 };
     if !search.try_steps(steps.to_vec()) {
         return None;

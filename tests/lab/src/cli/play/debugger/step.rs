@@ -7,7 +7,7 @@ use harness::internal::Action::{
 };
 use std::time::Duration;
 
-pub fn word(step: &Action) -> String {
+pub(crate) fn word(step: &Action) -> String {
     let list = |all: &[usize]| all.iter().map(usize::to_string).collect::<Vec<_>>().join(":");
     match step {
         Deliver(message) => format!("deliver:{message}"),
@@ -32,7 +32,7 @@ pub fn word(step: &Action) -> String {
 }
 
 /// Reads a [`word`]. Refuses a step that a cluster of this size can never make.
-pub fn parse(word: &str, size: usize) -> Result<Action, String> {
+pub(crate) fn parse(word: &str, size: usize) -> Result<Action, String> {
     let invalid = || format!("`{}` isn't a step for {}", clip(word, 40), count(size, "server"));
     let mut parts = word.split(':');
     let verb = parts.next().unwrap_or_default();
@@ -72,7 +72,7 @@ pub fn parse(word: &str, size: usize) -> Result<Action, String> {
 }
 
 /// Returns the servers that a step names.
-pub fn servers(step: &Action) -> Vec<usize> {
+pub(crate) fn servers(step: &Action) -> Vec<usize> {
     match step {
         Deliver(_) | Drop(_) | DeliverWithAnswers(_) | Release => Vec::new(),
         Propose(a)
@@ -90,7 +90,7 @@ pub fn servers(step: &Action) -> Vec<usize> {
 }
 
 /// Returns the message that a step names.
-pub fn message(step: &Action) -> Option<usize> {
+pub(crate) fn message(step: &Action) -> Option<usize> {
     match step {
         Deliver(number) | Drop(number) | DeliverWithAnswers(number) => Some(*number),
         _ => None,
@@ -98,12 +98,12 @@ pub fn message(step: &Action) -> Option<usize> {
 }
 
 /// Returns whether a step consists of other steps.
-pub fn is_compound(step: &Action) -> bool {
+pub(crate) fn is_compound(step: &Action) -> bool {
     matches!(step, DeliverWithAnswers(_) | RepeatLatest(..) | Exchange(..) | Commit(..) | Elect(..))
 }
 
 /// Describes a step. `message` names its [`message`], and `to` is that message's receiver.
-pub fn sentence(step: &Action, to: usize, message: &str) -> String {
+pub(crate) fn sentence(step: &Action, to: usize, message: &str) -> String {
     let list = |all: &[usize]| all.iter().map(|it| format!("n{it}")).collect::<Vec<_>>().join(", ");
     match step {
         Deliver(_) => format!("n{to} gets {message}"),

@@ -18,7 +18,7 @@ const LINE: usize = 200;
 
 /// A run of a scenario, for the terminal and for the page.
 #[derive(Serialize, Deserialize)]
-pub struct Story {
+pub(crate) struct Story {
     pub text: String,
     pub plan: Plan,
     /// The failure of a run that isn't shortened.
@@ -37,7 +37,7 @@ impl Listener for Recorder {
 
 impl Story {
     /// Runs a scenario that chooses each step.
-    pub fn of(raft: RaftImpl, name: &str, seed: u64) -> Self {
+    pub(crate) fn of(raft: RaftImpl, name: &str, seed: u64) -> Self {
         let mut all = scenarios::suites::lab2x().into_iter();
         let entry = all.find(|it| it.scenario.name == name).expect("the name is checked");
         let settings = Settings { raft, servers: entry.scenario.servers, seed };

@@ -27,13 +27,13 @@ const MAX_LINE: u64 = 64 << 20;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Serialize, Deserialize)]
-pub enum Job {
+pub(crate) enum Job {
     Story { scenario: String, seed: u64 },
     Frame(Plan),
 }
 
 /// Does the job on standard input, and ends the process with all threads that hang.
-pub fn work(raft: RaftImpl) -> ! {
+pub(crate) fn work(raft: RaftImpl) -> ! {
     let answer = serde_json::from_reader(io::stdin().lock()).and_then(|job| match job {
         Job::Story { scenario, seed } => serde_json::to_string(&Story::of(raft, &scenario, seed)),
         Job::Frame(plan) => serde_json::to_string(&plan.play(raft)),
@@ -48,7 +48,7 @@ pub fn work(raft: RaftImpl) -> ! {
     process::exit(status)
 }
 
-pub struct Workers {
+pub(crate) struct Workers {
     program: PathBuf,
     /// Another name for the program, if its folder allows that. The next `cargo test` replaces the
     /// program by one without the feature `play`.
@@ -56,14 +56,14 @@ pub struct Workers {
 }
 
 impl Workers {
-    pub fn new() -> Result<Self, Stop> {
+    pub(crate) fn new() -> Result<Self, Stop> {
         let program =
             env::current_exe().map_err(|it| bad(format!("cannot find this program: {it}")))?;
         Ok(Self { program, link: None })
     }
 
     /// Makes the link of the server on this port. Removes the links that Ctrl-C has left behind.
-    pub fn link(&mut self, own_port: u16) {
+    pub(crate) fn link(&mut self, own_port: u16) {
         for file in fs::read_dir(self.program.with_file_name("")).into_iter().flatten().flatten() {
             let path = file.path();
             let name = path.file_stem().unwrap_or_default().to_string_lossy();
@@ -81,14 +81,14 @@ impl Workers {
         self.link = fs::hard_link(&self.program, &link).is_ok().then_some(link);
     }
 
-    pub fn remove_link(&self) {
+    pub(crate) fn remove_link(&self) {
         if let Some(link) = &self.link {
             let _ = fs::remove_file(link);
         }
     }
 
     /// Returns the answer to a job, or else how the worker has ended.
-    pub fn run<T: DeserializeOwned>(&self, job: &Job) -> Result<T, String> {
+    pub(crate) fn run<T: DeserializeOwned>(&self, job: &Job) -> Result<T, String> {
         let (status, lines) = self.output(job).map_err(|error| {
             format!("cannot run {}: {error}; start `play` again", self.program.display())
         })?;

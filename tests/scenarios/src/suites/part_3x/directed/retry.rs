@@ -9,7 +9,7 @@ use harness::{Failure, Outcome};
 const RETRY_MS: u64 = 30_000;
 
 /// Waits for a client's append. A failure is at the leader's last message to that client.
-pub async fn wait_for_retry(
+pub(crate) async fn wait_for_retry(
     lab: &KvLab,
     client: Client,
     append: &Task<()>,

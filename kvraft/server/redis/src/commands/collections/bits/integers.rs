@@ -132,13 +132,13 @@ fn length(db: &Db<'_>, key: &[u8]) -> Done<usize> {
 }
 
 /// Does `GETBIT`.
-pub fn get_bit(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn get_bit(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let field = BitField::single_bit(&words[2])?;
     out.integer(field.get(db, &words[1])?)
 }
 
 /// Does `SETBIT`.
-pub fn set_bit(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn set_bit(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let field = BitField::single_bit(&words[2])?;
     let bit = match &*words[3] {
         b"0" => 0,
@@ -208,7 +208,7 @@ impl Step {
 }
 
 /// Does `BITFIELD` and `BITFIELD_RO`.
-pub fn bit_field(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn bit_field(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let (key, steps) = (&words[1], Step::parse_all(Options(&words[2..]))?);
     let only_gets = steps.iter().all(|step| matches!(step.action, Action::Get));
     let may_write = is(&words[0], "bitfield");

@@ -13,13 +13,13 @@ const SHORTEST_ELEMENT: usize = "$0\r\n\r\n".len();
 
 /// The option that asks for the value of each name, such as `WITHSCORES`.
 #[derive(Clone, Copy)]
-pub struct ValueOption {
+pub(crate) struct ValueOption {
     pub name: &'static str,
     pub write: fn(&mut Out, &[u8]) -> Done,
 }
 
 /// Does a command of the form `NAME key [count [OPTION]]`. Sets have no such option.
-pub fn write_fields(
+pub(crate) fn write_fields(
     db: &Db<'_>,
     words: &[Bytes],
     out: &mut Out,
@@ -81,7 +81,7 @@ fn places_with_repeats(db: &Db<'_>, len: usize, count: usize) -> Done<Vec<usize>
 }
 
 /// Returns `count` different random places below `len`, or all of them in their order.
-pub fn distinct_places(db: &Db<'_>, len: usize, count: usize) -> Done<Vec<usize>> {
+pub(crate) fn distinct_places(db: &Db<'_>, len: usize, count: usize) -> Done<Vec<usize>> {
     ensure(count.min(len) < db.limits.reply / SHORTEST_ELEMENT, Limit::Reply)?;
     if count >= len {
         return Ok((0..len).collect());

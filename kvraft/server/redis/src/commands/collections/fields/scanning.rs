@@ -51,7 +51,12 @@ impl Query {
 }
 
 /// Begins the reply with the next cursor. Returns the matching fields, which the caller writes.
-pub fn scan<'a>(db: &'a Db<'_>, words: &[Bytes], out: &mut Out, of: Type) -> Done<Vec<Field<'a>>> {
+pub(crate) fn scan<'a>(
+    db: &'a Db<'_>,
+    words: &[Bytes],
+    out: &mut Out,
+    of: Type,
+) -> Done<Vec<Field<'a>>> {
     let cursor = parse::<u64>(&words[2]).ok_or("ERR invalid cursor")?;
     let fields = Fields::of(db, &words[1], of)?;
     // Redis doesn't check the options if the key is missing.

@@ -1,7 +1,7 @@
 //! The arithmetic of a HyperLogLog. The hash and its seed are those of Redis.
 
 const INDEX_BITS: u32 = 14;
-pub const REGISTERS: usize = 1 << INDEX_BITS;
+pub(crate) const REGISTERS: usize = 1 << INDEX_BITS;
 
 /// The bits of a hash beside the index. A register has at most this value, plus one.
 const PATTERN_BITS: usize = 64 - INDEX_BITS as usize;
@@ -9,7 +9,7 @@ const PATTERN_BITS: usize = 64 - INDEX_BITS as usize;
 const SEED: u64 = 0xadc8_3b19;
 
 /// Returns the register of an element, and the least value that this has once it is added.
-pub fn observe(element: &[u8]) -> (usize, u8) {
+pub(crate) fn observe(element: &[u8]) -> (usize, u8) {
     let hash = murmur_64a(element);
     let pattern = hash >> INDEX_BITS | 1 << PATTERN_BITS;
     (hash as usize % REGISTERS, pattern.trailing_zeros() as u8 + 1)
@@ -35,7 +35,7 @@ fn murmur_64a(bytes: &[u8]) -> u64 {
 
 /// Estimates the number of elements, with the improved estimator of Otmar Ertl, "New cardinality
 /// estimation algorithms for HyperLogLog sketches" (2017).
-pub fn estimate(registers: &[u8]) -> i64 {
+pub(crate) fn estimate(registers: &[u8]) -> i64 {
     let mut with_value = [0_u32; 64];
     for value in registers {
         with_value[usize::from(*value)] += 1;

@@ -42,20 +42,20 @@ const CORRUPTED: &str = "INVALIDOBJ Corrupted HLL object detected";
 
 /// A string never becomes sparse again, so `Dense` is the higher one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Encoding {
+pub(crate) enum Encoding {
     Sparse,
     Dense,
 }
 
 /// A string with a valid header.
 #[derive(Clone, Copy)]
-pub struct Stored<'a> {
+pub(crate) struct Stored<'a> {
     pub encoding: Encoding,
     pub bytes: &'a [u8],
 }
 
 impl<'a> Stored<'a> {
-    pub fn parse(bytes: &'a [u8]) -> Done<Self> {
+    pub(crate) fn parse(bytes: &'a [u8]) -> Done<Self> {
         ensure(bytes.len() >= HEADER && bytes.starts_with(MAGIC), NOT_VALID)?;
         match bytes[MAGIC.len()] {
             0 if bytes.len() == DENSE_BYTES => Ok(Self { encoding: Encoding::Dense, bytes }),
@@ -64,13 +64,13 @@ impl<'a> Stored<'a> {
         }
     }
 
-    pub fn cached_count(self) -> Option<i64> {
+    pub(crate) fn cached_count(self) -> Option<i64> {
         let count = i64::from_le_bytes(*self.bytes[..HEADER].last_chunk()?);
         (count >= 0).then_some(count)
     }
 
     /// Raises each register to at least the value that it has here.
-    pub fn merge_into(self, registers: &mut [u8]) -> Done {
+    pub(crate) fn merge_into(self, registers: &mut [u8]) -> Done {
         if self.encoding == Encoding::Dense {
             for (index, register) in registers.iter_mut().enumerate() {
                 *register = dense_register(self.bytes, index).max(*register);
@@ -122,7 +122,10 @@ fn set_dense_register(bytes: &mut [u8], index: usize, value: u8) {
 
 /// Raises registers of a dense string to at least these values. Returns the parts of the string that
 /// change, each with its offset.
-pub fn raise_dense(old: &[u8], values: impl Iterator<Item = (usize, u8)>) -> Vec<(usize, Vec<u8>)> {
+pub(crate) fn raise_dense(
+    old: &[u8],
+    values: impl Iterator<Item = (usize, u8)>,
+) -> Vec<(usize, Vec<u8>)> {
     let mut new = old.to_vec();
     let mut places = Vec::new();
     for (index, value) in values {
@@ -147,7 +150,7 @@ pub fn raise_dense(old: &[u8], values: impl Iterator<Item = (usize, u8)>) -> Vec
 }
 
 /// Returns the string for some registers. It is dense also if a sparse one can't hold them.
-pub fn encode(registers: &[u8], encoding: Encoding) -> Vec<u8> {
+pub(crate) fn encode(registers: &[u8], encoding: Encoding) -> Vec<u8> {
     if encoding == Encoding::Sparse
         && let Some(sparse) = encode_sparse(registers)
     {

@@ -12,10 +12,10 @@ use crate::draft::words::{MultiPop, one_of, pop_count};
 use crate::errors::wrong_arity;
 use labgob::Bytes;
 
-pub const KIND: u8 = List as u8;
+pub(crate) const KIND: u8 = List as u8;
 
 #[derive(Clone, Copy)]
-pub enum End {
+pub(crate) enum End {
     Left,
     Right,
 }
@@ -77,12 +77,12 @@ fn take_from_first(
 }
 
 /// Does `LPUSH` and `RPUSH`.
-pub fn push(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
+pub(crate) fn push(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
     out.count(add(db, &words[1], &words[2..], end)?)
 }
 
 /// Does `LPUSHX` and `RPUSHX`.
-pub fn push_if_present(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
+pub(crate) fn push_if_present(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
     if db.draft.get(&words[1]).is_none() {
         return out.count(0);
     }
@@ -90,7 +90,7 @@ pub fn push_if_present(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End
 }
 
 /// Does `LPOP` and `RPOP`.
-pub fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
+pub(crate) fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
     if words.len() > 3 {
         return Err(wrong_arity(&words[0]).into());
     }
@@ -98,39 +98,39 @@ pub fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
 }
 
 /// Does `BLPOP` and `BRPOP`.
-pub fn pop_first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
+pub(crate) fn pop_first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
     let (keys, seconds) = keys_and_timeout(words);
     timeout(seconds)?;
     take_from_first(db, keys, out, end, None)
 }
 
 /// Returns what `BLPOP` and `BRPOP` wait for.
-pub fn wait_to_pop_first(words: &[Bytes], end: End) -> Option<Wait> {
+pub(crate) fn wait_to_pop_first(words: &[Bytes], end: End) -> Option<Wait> {
     let (keys, seconds) = keys_and_timeout(words);
     Some(Wait::new(keys, seconds, List)?.undone_by(end.push_command()))
 }
 
 /// Does `LMPOP`.
-pub fn pop_many(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn pop_many(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let pop = MultiPop::parse(&words[1..], ENDS)?;
     take_from_first(db, pop.keys, out, pop.end, Some(pop.count))
 }
 
 /// Does `BLMPOP`.
-pub fn pop_many_blocking(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn pop_many_blocking(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let pop = MultiPop::parse(&words[2..], ENDS)?;
     timeout(&words[1])?;
     take_from_first(db, pop.keys, out, pop.end, Some(pop.count))
 }
 
 /// Returns what `BLMPOP` waits for.
-pub fn wait_to_pop_many(words: &[Bytes]) -> Option<Wait> {
+pub(crate) fn wait_to_pop_many(words: &[Bytes]) -> Option<Wait> {
     let pop = MultiPop::parse(&words[2..], ENDS).ok()?;
     Some(Wait::new(pop.keys, &words[1], List)?.undone_by(pop.end.push_command()))
 }
 
 /// Does `LMOVE` and `BLMOVE`.
-pub fn move_element(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn move_element(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let from = one_of(&words[3], ENDS)?;
     let to = one_of(&words[4], ENDS)?;
     if let Some(seconds) = words.get(5) {
@@ -140,7 +140,7 @@ pub fn move_element(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Does `RPOPLPUSH` and `BRPOPLPUSH`.
-pub fn move_right_to_left(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn move_right_to_left(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     if let Some(seconds) = words.get(3) {
         timeout(seconds)?;
     }
@@ -149,7 +149,7 @@ pub fn move_right_to_left(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Do
 
 /// Returns what `BLMOVE` and `BRPOPLPUSH` wait for. Their element stays in the store, so they have
 /// nothing to put back.
-pub fn wait_to_move(words: &[Bytes]) -> Option<Wait> {
+pub(crate) fn wait_to_move(words: &[Bytes]) -> Option<Wait> {
     Wait::new(&words[1..2], words.last()?, List)
 }
 

@@ -72,12 +72,12 @@ impl Flags {
 }
 
 /// Does `ZADD`.
-pub fn add(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn add(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     set_scores(db, words, out, Flags::default())
 }
 
 /// Does `ZINCRBY`, which Redis parses as a `ZADD` with `INCR`.
-pub fn increment(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn increment(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     set_scores(db, words, out, Flags { increments: true, ..Flags::default() })
 }
 

@@ -121,7 +121,7 @@ impl<'a> Combination<'a> {
 }
 
 /// Does `ZUNION`, `ZINTER` and `ZDIFF`.
-pub fn list(db: &Db<'_>, words: &[Bytes], out: &mut Out, operation: Operation) -> Done {
+pub(crate) fn list(db: &Db<'_>, words: &[Bytes], out: &mut Out, operation: Operation) -> Done {
     let combination = Combination::parse(db, words, operation, Target::Reply)?;
     let mut members = combination.members(db)?;
     sort_by(db, &mut members, |a, b| {
@@ -132,14 +132,14 @@ pub fn list(db: &Db<'_>, words: &[Bytes], out: &mut Out, operation: Operation) -
 }
 
 /// Does `ZUNIONSTORE`, `ZINTERSTORE` and `ZDIFFSTORE`.
-pub fn store(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, operation: Operation) -> Done {
+pub(crate) fn store(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, operation: Operation) -> Done {
     let members = Combination::parse(db, words, operation, Target::Key)?.members(db)?;
     let rows = rows_of(db, &members)?;
     store_rows(db, &words[1], out, rows)
 }
 
 /// Does `ZINTERCARD`.
-pub fn count_common(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn count_common(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let mut options = Options(&words[1..]);
     let sets = read_sets(db, &words[0], &mut options)?;
     let common = Operation::Intersection.members(db, sets, parse_limit(options)?)?;

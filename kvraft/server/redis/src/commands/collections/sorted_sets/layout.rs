@@ -15,7 +15,7 @@ use crate::draft::reply::Done;
 use labgob::Bytes;
 use std::ops::Range;
 
-pub const KIND: u8 = Type::SortedSet as u8;
+pub(crate) const KIND: u8 = Type::SortedSet as u8;
 
 /// The first byte of each row in the second half.
 const BY_SCORE: u8 = 128;
@@ -26,7 +26,7 @@ const SIGN: u64 = 1 << 63;
 ///
 /// The bits of a float grow with its absolute value. So a negative score has all bits inverted, and
 /// a positive one gets its highest bit set, which puts it after the negative ones.
-pub fn encode_score(score: f64) -> [u8; SCORE_SIZE] {
+pub(crate) fn encode_score(score: f64) -> [u8; SCORE_SIZE] {
     // The sum turns -0 into 0. They are equal, so they need the same bytes.
     let bits = (score + 0.0).to_bits();
     let ordered = if bits & SIGN == 0 { bits | SIGN } else { !bits };
@@ -34,7 +34,7 @@ pub fn encode_score(score: f64) -> [u8; SCORE_SIZE] {
 }
 
 /// Returns the score at the beginning of these bytes.
-pub fn decode_score(bytes: &[u8]) -> f64 {
+pub(crate) fn decode_score(bytes: &[u8]) -> f64 {
     let ordered = u64::from_be_bytes(*bytes.first_chunk().expect("a score has eight bytes"));
     let bits = if ordered & SIGN == 0 { !ordered } else { ordered ^ SIGN };
     f64::from_bits(bits)
@@ -42,7 +42,7 @@ pub fn decode_score(bytes: &[u8]) -> f64 {
 
 /// A member and its score, which is never NaN.
 #[derive(Clone, Copy)]
-pub struct Scored<'a> {
+pub(crate) struct Scored<'a> {
     pub member: &'a [u8],
     pub score: f64,
 }
@@ -63,32 +63,32 @@ impl<'a> Scored<'a> {
 
 /// The sorted set of a key. A missing key has no members.
 #[derive(Clone, Copy)]
-pub struct Scores<'a> {
+pub(crate) struct Scores<'a> {
     by_name: Fields<'a>,
 }
 
 impl<'a> Scores<'a> {
     /// Fails if the key has another type.
-    pub fn of(db: &'a Db<'_>, key: &[u8]) -> Done<Self> {
+    pub(crate) fn of(db: &'a Db<'_>, key: &[u8]) -> Done<Self> {
         Ok(Self { by_name: Fields::of(db, key, Type::SortedSet)? })
     }
 
-    pub fn len(self) -> usize {
+    pub(crate) fn len(self) -> usize {
         self.by_name.len
     }
 
-    pub fn score(self, member: &[u8]) -> Option<f64> {
+    pub(crate) fn score(self, member: &[u8]) -> Option<f64> {
         self.look_up(member).score
     }
 
-    pub fn look_up(self, member: &[u8]) -> Lookup {
+    pub(crate) fn look_up(self, member: &[u8]) -> Lookup {
         let place = self.by_name.find(member);
         let score = place.found().map(|at| decode_score(self.by_name.at(at).value));
         Lookup { place, score }
     }
 
     /// Returns the number of members that pass a test. They must come before all others.
-    pub fn count_while(self, is_before: impl Fn(Scored<'_>) -> bool) -> usize {
+    pub(crate) fn count_while(self, is_before: impl Fn(Scored<'_>) -> bool) -> usize {
         let end = self
             .by_name
             .rows
@@ -97,7 +97,7 @@ impl<'a> Scores<'a> {
     }
 
     /// Returns the number of members before this one.
-    pub fn rank(self, scored: Scored<'_>) -> usize {
+    pub(crate) fn rank(self, scored: Scored<'_>) -> usize {
         self.place_by_score(scored) - self.len()
     }
 
@@ -107,7 +107,7 @@ impl<'a> Scores<'a> {
     }
 
     /// Iterates over the members with these ranks.
-    pub fn range(
+    pub(crate) fn range(
         self,
         ranks: Range<usize>,
         direction: Direction,
@@ -117,7 +117,7 @@ impl<'a> Scores<'a> {
     }
 
     /// Prepares to give a member a new score. `old` is the lookup of that member.
-    pub fn plan_update(self, old: Lookup, new: Scored<'_>) -> Update<'_> {
+    pub(crate) fn plan_update(self, old: Lookup, new: Scored<'_>) -> Update<'_> {
         Update {
             new,
             by_name: old.place,
@@ -129,7 +129,7 @@ impl<'a> Scores<'a> {
 
 /// The result of a search for a member.
 #[derive(Clone, Copy)]
-pub struct Lookup {
+pub(crate) struct Lookup {
     /// Its row in the first half.
     place: Place,
     /// `None` if the set doesn't have the member.
@@ -138,7 +138,7 @@ pub struct Lookup {
 
 /// A member's new score, and the places of its rows before the change.
 #[derive(Clone, Copy)]
-pub struct Update<'a> {
+pub(crate) struct Update<'a> {
     new: Scored<'a>,
     by_name: Place,
     old_by_score: Option<usize>,
@@ -146,7 +146,7 @@ pub struct Update<'a> {
 }
 
 impl Update<'_> {
-    pub fn apply(self, db: &mut Db<'_>, key: &Bytes) -> Done {
+    pub(crate) fn apply(self, db: &mut Db<'_>, key: &Bytes) -> Done {
         // The first half changes last, because a new row there moves all rows of the second half.
         let at = self.new_by_score;
         db.splice(key, KIND, at..at, vec![self.new.row_by_score().into()])?;
@@ -159,7 +159,7 @@ impl Update<'_> {
 }
 
 /// Returns the rows of a new sorted set.
-pub fn rows_of(db: &Db<'_>, members: &[Scored<'_>]) -> Done<Vec<Bytes>> {
+pub(crate) fn rows_of(db: &Db<'_>, members: &[Scored<'_>]) -> Done<Vec<Bytes>> {
     db.check_storable(members.iter().map(|scored| scored.member))?;
     let mut rows: Vec<Bytes> = Vec::with_capacity(2 * members.len());
     for scored in members {
@@ -171,7 +171,7 @@ pub fn rows_of(db: &Db<'_>, members: &[Scored<'_>]) -> Done<Vec<Bytes>> {
 }
 
 /// Removes the members with these ranks.
-pub fn remove_ranks(db: &mut Db<'_>, key: &Bytes, ranks: Range<usize>) -> Done {
+pub(crate) fn remove_ranks(db: &mut Db<'_>, key: &Bytes, ranks: Range<usize>) -> Done {
     let set = Scores::of(db, key)?;
     let len = set.len();
     if ranks.len() == len {

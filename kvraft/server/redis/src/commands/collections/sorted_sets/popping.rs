@@ -47,7 +47,7 @@ fn take(
 }
 
 /// Does `ZPOPMIN` and `ZPOPMAX`.
-pub fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, way: Direction) -> Done {
+pub(crate) fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, way: Direction) -> Done {
     ensure(words.len() <= 3, SYNTAX_ERROR)?;
     let key = &words[1];
     let wanted = pop_count(words.get(2))?;
@@ -62,7 +62,7 @@ pub fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, way: Direction) -> D
 }
 
 /// Does `BZPOPMIN` and `BZPOPMAX`, which pop from the first of their keys that exists.
-pub fn pop_first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, way: Direction) -> Done {
+pub(crate) fn pop_first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, way: Direction) -> Done {
     let (keys, seconds) = keys_and_timeout(words);
     timeout(seconds)?;
     let Some(key) = db.first_filled(keys, SortedSet)? else { return out.null_array() };
@@ -71,25 +71,25 @@ pub fn pop_first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, way: Direction
 }
 
 /// Returns what `BZPOPMIN` and `BZPOPMAX` wait for.
-pub fn wait_to_pop_first(words: &[Bytes]) -> Option<Wait> {
+pub(crate) fn wait_to_pop_first(words: &[Bytes]) -> Option<Wait> {
     let (keys, seconds) = keys_and_timeout(words);
     Some(Wait::new(keys, seconds, SortedSet)?.undone_by("zadd"))
 }
 
 /// Does `ZMPOP`.
-pub fn pop_many(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn pop_many(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     take_many(db, out, &MultiPop::parse(&words[1..], ENDS)?)
 }
 
 /// Does `BZMPOP`.
-pub fn pop_many_blocking(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn pop_many_blocking(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let pop = MultiPop::parse(&words[2..], ENDS)?;
     timeout(&words[1])?;
     take_many(db, out, &pop)
 }
 
 /// Returns what `BZMPOP` waits for.
-pub fn wait_to_pop_many(words: &[Bytes]) -> Option<Wait> {
+pub(crate) fn wait_to_pop_many(words: &[Bytes]) -> Option<Wait> {
     let pop = MultiPop::parse(&words[2..], ENDS).ok()?;
     Some(Wait::new(pop.keys, &words[1], SortedSet)?.undone_by("zadd"))
 }

@@ -17,7 +17,7 @@ const SCORES_WITH_NAMES: &str =
 
 /// What the two bounds of a range are.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum By {
+pub(crate) enum By {
     Rank,
     Score,
     /// As in Redis, this is only meaningful if all members have the same score.
@@ -153,20 +153,26 @@ impl Query {
 }
 
 /// Does `ZRANGE`.
-pub fn list(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn list(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let query = Query::DEFAULT.parse(Options(&words[4..]), Target::Reply)?;
     write_members(out, query.members(db, &words[1..])?, query.with_scores)
 }
 
 /// Does `ZREVRANGE`, `ZRANGEBYSCORE` and the other commands whose name says what their range is.
-pub fn list_by(db: &Db<'_>, words: &[Bytes], out: &mut Out, by: By, direction: Direction) -> Done {
+pub(crate) fn list_by(
+    db: &Db<'_>,
+    words: &[Bytes],
+    out: &mut Out,
+    by: By,
+    direction: Direction,
+) -> Done {
     let query = Query { by: Some(by), direction: Some(direction), ..Query::DEFAULT };
     let query = query.parse(Options(&words[4..]), Target::Reply)?;
     write_members(out, query.members(db, &words[1..])?, query.with_scores)
 }
 
 /// Does `ZRANGESTORE`.
-pub fn store(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn store(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let query = Query::DEFAULT.parse(Options(&words[5..]), Target::Key)?;
     // One member over the limit is enough for `rows_of` to refuse them.
     let members: Vec<_> = query.members(db, &words[2..])?.take(db.too_many_rows()).collect();
@@ -175,13 +181,13 @@ pub fn store(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Does `ZCOUNT` and `ZLEXCOUNT`.
-pub fn count(db: &Db<'_>, words: &[Bytes], out: &mut Out, by: By) -> Done {
+pub(crate) fn count(db: &Db<'_>, words: &[Bytes], out: &mut Out, by: By) -> Done {
     let (_, ranks) = find_ranks(db, &words[1..], by, Forward)?;
     out.count(ranks.len())
 }
 
 /// Does `ZREMRANGEBYRANK`, `ZREMRANGEBYSCORE` and `ZREMRANGEBYLEX`.
-pub fn remove(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, by: By) -> Done {
+pub(crate) fn remove(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, by: By) -> Done {
     let (_, ranks) = find_ranks(db, &words[1..], by, Forward)?;
     out.count(ranks.len())?;
     remove_ranks(db, &words[1], ranks)

@@ -7,12 +7,12 @@ use labgob::Bytes;
 
 /// Where the members go. Only a reply has the option `WITHSCORES`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Target {
+pub(crate) enum Target {
     Reply,
     Key,
 }
 
-pub fn write_members<'a>(
+pub(crate) fn write_members<'a>(
     out: &mut Out,
     members: impl ExactSizeIterator<Item = Scored<'a>>,
     with_scores: bool,
@@ -29,7 +29,7 @@ pub fn write_members<'a>(
 }
 
 /// Replaces a key with the rows of a sorted set, and writes the number of its members.
-pub fn store_rows(db: &mut Db<'_>, key: &Bytes, out: &mut Out, rows: Vec<Bytes>) -> Done {
+pub(crate) fn store_rows(db: &mut Db<'_>, key: &Bytes, out: &mut Out, rows: Vec<Bytes>) -> Done {
     out.count(rows.len() / 2)?;
     db.delete(key)?;
     db.splice(key, KIND, 0..0, rows)

@@ -118,7 +118,7 @@ impl<'a> Claim<'a> {
 }
 
 /// Does `XCLAIM`.
-pub fn claim(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn claim(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let reader = Reader::new(&words[1..]);
     let group = reader.find_group(db)?;
     let min_idle_ms = integer_or(&words[4], "ERR Invalid min-idle-time argument for XCLAIM")?;
@@ -137,7 +137,7 @@ pub fn claim(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Does `XAUTOCLAIM`.
-pub fn claim_idle(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn claim_idle(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     const INVALID_COUNT: &str = "ERR COUNT must be > 0";
     // These three are the numbers of Redis.
     const DEFAULT_COUNT: usize = 100;

@@ -17,7 +17,7 @@ const DELIVERY_BYTES: usize = 32;
 
 /// The names of a consumer, its group and its stream. None of them needs to exist.
 #[derive(Clone, Copy)]
-pub struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     pub key: &'a Bytes,
     pub group: &'a Bytes,
     pub consumer: &'a Bytes,
@@ -25,22 +25,22 @@ pub struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// Takes the names from `key group consumer ...`.
-    pub fn new(words: &'a [Bytes]) -> Self {
+    pub(crate) fn new(words: &'a [Bytes]) -> Self {
         Self { key: &words[0], group: &words[1], consumer: &words[2] }
     }
 
     /// Fails if the group doesn't exist.
-    pub fn find_group(self, db: &Db<'_>) -> Done<Group> {
+    pub(crate) fn find_group(self, db: &Db<'_>) -> Done<Group> {
         let group = Stream::of(db, self.key)?.group(self.group);
         Ok(group.ok_or_else(|| no_group(self.key, self.group))?)
     }
 
-    pub fn find_consumer(self, db: &Db<'_>) -> Done<Option<Consumer>> {
+    pub(crate) fn find_consumer(self, db: &Db<'_>) -> Done<Option<Consumer>> {
         Ok(Stream::of(db, self.key)?.consumer(self.group, self.consumer))
     }
 
     /// Notes that the consumer has asked for entries. Creates the consumer if it is new.
-    pub fn mark_seen(self, db: &mut Db<'_>) -> Done {
+    pub(crate) fn mark_seen(self, db: &mut Db<'_>) -> Done {
         let old = self.find_consumer(db)?;
         // A draft for reads decides whether the command is worth an entry in the log.
         let is_recent = |it: &Consumer| it.seen_ms.abs_diff(db.now_ms()) < SEEN_INTERVAL_MS;
@@ -52,7 +52,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Notes that the consumer has got entries to own. Creates the consumer if it is new.
-    pub fn mark_active(self, db: &mut Db<'_>) -> Done {
+    pub(crate) fn mark_active(self, db: &mut Db<'_>) -> Done {
         let now_ms = db.now_ms();
         self.put(db, Consumer { seen_ms: now_ms, active_ms: Some(now_ms) })
     }
@@ -63,7 +63,7 @@ impl<'a> Reader<'a> {
 
     /// Returns how many new entries the consumer may get at once. Their deliveries take up to half
     /// of the room in a database with a limit, so that other consumers get entries too.
-    pub fn max_deliveries(self, db: &Db<'_>) -> usize {
+    pub(crate) fn max_deliveries(self, db: &Db<'_>) -> usize {
         let Some(room) = db.room_for_workers(self.key) else { return usize::MAX };
         let row = self.group.len() + self.consumer.len() + DELIVERY_BYTES + ROW_OVERHEAD;
         let both_rows = 2 * row;
@@ -71,7 +71,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Makes the consumer the owner of an entry, which has then been delivered `count` times.
-    pub fn deliver(self, db: &mut Db<'_>, id: Id, time_ms: i64, count: i64) -> Done {
+    pub(crate) fn deliver(self, db: &mut Db<'_>, id: Id, time_ms: i64, count: i64) -> Done {
         let Self { key, group, consumer } = self;
         let owner = Stream::of(db, key)?.delivery(group, id).map(|delivery| delivery.consumer);
         if owner.as_ref() != Some(consumer) {
@@ -85,7 +85,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Deletes the consumer with its deliveries, and returns their number.
-    pub fn delete(self, db: &mut Db<'_>) -> Done<usize> {
+    pub(crate) fn delete(self, db: &mut Db<'_>) -> Done<usize> {
         let Self { key, group, consumer } = self;
         let owned = Path::owned(group, consumer);
         // Each id takes an effect. If there are more, the command fails at its limit anyway.
@@ -100,7 +100,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Removes the delivery of an entry. Returns whether there was one.
-pub fn remove_delivery(db: &mut Db<'_>, key: &Bytes, group: &[u8], id: Id) -> Done<bool> {
+pub(crate) fn remove_delivery(db: &mut Db<'_>, key: &Bytes, group: &[u8], id: Id) -> Done<bool> {
     if let Some(delivery) = Stream::of(db, key)?.delivery(group, id) {
         db.spent.has_consumed = true;
         Path::owned(group, &delivery.consumer).with_id(id).remove(db, key)?;

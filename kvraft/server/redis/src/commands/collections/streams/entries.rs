@@ -48,7 +48,7 @@ impl<'a> Addition<'a> {
 }
 
 /// Does `XADD`.
-pub fn add(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn add(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     const ZERO: &str = "ERR The ID specified in XADD must be greater than 0-0";
     const EXHAUSTED: &str =
         "ERR The stream has exhausted the last possible ID, unable to add more items";
@@ -77,7 +77,7 @@ pub fn add(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Does `XDEL`.
-pub fn delete(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn delete(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let key = &words[1];
     let stream = Stream::of(db, key)?;
     // Redis doesn't check the ids if the key is missing.
@@ -99,7 +99,7 @@ pub fn delete(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Does `XSETID`.
-pub fn set_last_id(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn set_last_id(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     const BELOW_GIVEN_DELETED: &str =
         "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id";
     const BELOW_DELETED: &str =
@@ -146,12 +146,12 @@ pub fn set_last_id(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Does `XLEN`.
-pub fn length(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn length(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     out.count(Stream::of(db, &words[1])?.len())
 }
 
 /// Does `XRANGE` and `XREVRANGE`.
-pub fn range(db: &Db<'_>, words: &[Bytes], out: &mut Out, direction: Direction) -> Done {
+pub(crate) fn range(db: &Db<'_>, words: &[Bytes], out: &mut Out, direction: Direction) -> Done {
     let (first, last) = match direction {
         Direction::Forward => (&words[2], &words[3]),
         Direction::Backward => (&words[3], &words[2]),

@@ -9,7 +9,8 @@ use crate::draft::reply::{Done, Out, ensure};
 use crate::draft::words::{Options, integer, is, lower};
 use labgob::Bytes;
 
-pub const SYNTAX: &str = "CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ...";
+pub(crate) const SYNTAX: &str =
+    "CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ...";
 
 const NO_STREAM: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE \
     you may want to use the MKSTREAM option to create an empty stream automatically.";
@@ -18,7 +19,7 @@ const NO_STREAM: &str = "ERR The XGROUP subcommand requires the key to exist. No
 const MAX_WORDS: usize = 8;
 
 /// Does `XACK`.
-pub fn acknowledge(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn acknowledge(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let (key, group) = (&words[1], &words[2]);
     // Redis doesn't check the ids if the group is missing.
     if Stream::of(db, key)?.group(group).is_none() {
@@ -34,7 +35,7 @@ pub fn acknowledge(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Does `XGROUP subcommand key group ...`.
-pub fn manage(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn manage(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     match &*lower(&words[1]) {
         b"create" => create(db, words, out),
         b"setid" => set_last_id(db, words, out),

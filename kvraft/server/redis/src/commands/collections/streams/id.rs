@@ -8,7 +8,7 @@ const INVALID: &str = "ERR Invalid stream ID specified as stream command argumen
 
 /// The id of an entry, which clients write as `millis-sequence`.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Id {
+pub(crate) struct Id {
     /// Milliseconds since 1970.
     pub millis: u64,
     /// A number within that millisecond.
@@ -16,17 +16,17 @@ pub struct Id {
 }
 
 impl Id {
-    pub const MIN: Self = Self { millis: 0, sequence: 0 };
-    pub const MAX: Self = Self { millis: u64::MAX, sequence: u64::MAX };
+    pub(crate) const MIN: Self = Self { millis: 0, sequence: 0 };
+    pub(crate) const MAX: Self = Self { millis: u64::MAX, sequence: u64::MAX };
     /// The number of bytes that [`encode`](Self::encode) returns.
-    pub const SIZE: usize = 16;
+    pub(crate) const SIZE: usize = 16;
 
     /// Parses an id. A missing sequence number is 0.
-    pub fn parse(word: &[u8]) -> Done<Self> {
+    pub(crate) fn parse(word: &[u8]) -> Done<Self> {
         Self::parse_with_default(word, 0)
     }
 
-    pub fn parse_all(words: &[impl AsRef<[u8]>]) -> Done<Vec<Self>> {
+    pub(crate) fn parse_all(words: &[impl AsRef<[u8]>]) -> Done<Vec<Self>> {
         words.iter().map(|word| Self::parse(word.as_ref())).collect()
     }
 
@@ -40,7 +40,7 @@ impl Id {
     }
 
     /// Parses the first id of a range. A `(` before an id excludes it.
-    pub fn parse_first(word: &[u8]) -> Done<Self> {
+    pub(crate) fn parse_first(word: &[u8]) -> Done<Self> {
         match word {
             b"-" => Ok(Self::MIN),
             b"+" => Ok(Self::MAX),
@@ -53,7 +53,7 @@ impl Id {
     }
 
     /// Parses the last id of a range. Without a sequence number, it is the last of its millisecond.
-    pub fn parse_last(word: &[u8]) -> Done<Self> {
+    pub(crate) fn parse_last(word: &[u8]) -> Done<Self> {
         match word {
             b"-" => Ok(Self::MIN),
             b"+" => Ok(Self::MAX),
@@ -65,7 +65,7 @@ impl Id {
         }
     }
 
-    pub fn next(self) -> Option<Self> {
+    pub(crate) fn next(self) -> Option<Self> {
         self.to_number().checked_add(1).map(Self::from_number)
     }
 
@@ -74,12 +74,12 @@ impl Id {
     }
 
     /// Returns bytes that have the same order as the ids.
-    pub fn encode(self) -> [u8; Self::SIZE] {
+    pub(crate) fn encode(self) -> [u8; Self::SIZE] {
         self.to_number().to_be_bytes()
     }
 
     /// Returns the id at the beginning of these bytes.
-    pub fn decode(bytes: &[u8]) -> Self {
+    pub(crate) fn decode(bytes: &[u8]) -> Self {
         Self::from_number(u128::from_be_bytes(*bytes.first_chunk().expect("an id has 16 bytes")))
     }
 
@@ -100,7 +100,7 @@ impl fmt::Display for Id {
 
 /// The id that `XADD` asks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum WantedId {
+pub(crate) enum WantedId {
     /// `*`
     Any,
     /// `millis-*`
@@ -109,7 +109,7 @@ pub enum WantedId {
 }
 
 impl WantedId {
-    pub fn parse(word: &[u8]) -> Done<Self> {
+    pub(crate) fn parse(word: &[u8]) -> Done<Self> {
         match word {
             b"*" => Ok(Self::Any),
             [millis @ .., b'-', b'*'] if !millis.contains(&b'-') => {
@@ -120,7 +120,7 @@ impl WantedId {
     }
 
     /// Returns the id of the new entry. It is below `lowest` only if the client asks for that.
-    pub fn choose(self, lowest: Id, now_ms: u64) -> Id {
+    pub(crate) fn choose(self, lowest: Id, now_ms: u64) -> Id {
         match self {
             // The clock may be behind the last id, for example on a new leader.
             Self::Any => lowest.max(Id { millis: now_ms, sequence: 0 }),

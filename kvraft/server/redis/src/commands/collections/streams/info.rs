@@ -11,7 +11,8 @@ use crate::draft::words::{all_if_zero, integer, is, lower};
 use crate::errors::NO_SUCH_KEY;
 use labgob::Bytes;
 
-pub const SYNTAX: &str = "STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group";
+pub(crate) const SYNTAX: &str =
+    "STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group";
 
 /// How many elements of each long list `FULL` shows, unless `COUNT` says otherwise.
 const DEFAULT_COUNT: usize = 10;
@@ -19,7 +20,7 @@ const DEFAULT_COUNT: usize = 10;
 const NEVER: i64 = -1;
 
 /// Does `XINFO subcommand key ...`.
-pub fn describe(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn describe(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     if is(&words[1], "help") {
         return out.array(1).status(&format!("XINFO {SYNTAX}"));
     }

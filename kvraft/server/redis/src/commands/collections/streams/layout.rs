@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
-pub const KIND: u8 = Type::Stream as u8;
+pub(crate) const KIND: u8 = Type::Stream as u8;
 
 // The first byte of each path.
 const ENTRIES: u8 = 0;
@@ -38,7 +38,7 @@ const END_OF_NAME: [u8; 2] = [0, 0];
 const ZERO_IN_NAME: [u8; 2] = [0, 1];
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub struct Header {
+pub(crate) struct Header {
     /// New ids are higher than this one, even if the next leader's clock is behind.
     pub last: Id,
     /// The highest id that `XDEL` has removed. Trimming doesn't change it.
@@ -48,7 +48,7 @@ pub struct Header {
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct Group {
+pub(crate) struct Group {
     /// The group has delivered the entries up to this id.
     pub last: Id,
     /// How many entries were added up to `last`, if that is known.
@@ -56,7 +56,7 @@ pub struct Group {
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct Consumer {
+pub(crate) struct Consumer {
     /// When it last asked for entries.
     pub seen_ms: i64,
     /// When it last got an entry.
@@ -64,7 +64,7 @@ pub struct Consumer {
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct Delivery {
+pub(crate) struct Delivery {
     /// The consumer that owns the entry.
     pub consumer: Bytes,
     /// When the entry was last delivered.
@@ -75,61 +75,61 @@ pub struct Delivery {
 
 impl Delivery {
     /// Returns the time since the delivery, or 0 if an earlier leader's clock was ahead.
-    pub fn idle_ms(&self, now_ms: i64) -> i64 {
+    pub(crate) fn idle_ms(&self, now_ms: i64) -> i64 {
         (now_ms - self.time_ms).max(0)
     }
 }
 
 /// The beginning of one row, or of several.
-pub struct Path(Vec<u8>);
+pub(crate) struct Path(Vec<u8>);
 
 impl Path {
-    pub fn entry(id: Id) -> Self {
+    pub(crate) fn entry(id: Id) -> Self {
         Self(vec![ENTRIES]).with_id(id)
     }
 
-    pub fn header() -> Self {
+    pub(crate) fn header() -> Self {
         Self(vec![HEADER])
     }
 
-    pub fn groups() -> Self {
+    pub(crate) fn groups() -> Self {
         Self(vec![GROUPS])
     }
 
-    pub fn group(group: &[u8]) -> Self {
+    pub(crate) fn group(group: &[u8]) -> Self {
         Self::groups().with_name(group)
     }
 
-    pub fn consumers(group: &[u8]) -> Self {
+    pub(crate) fn consumers(group: &[u8]) -> Self {
         Self(vec![CONSUMERS]).with_name(group)
     }
 
-    pub fn consumer(group: &[u8], consumer: &[u8]) -> Self {
+    pub(crate) fn consumer(group: &[u8], consumer: &[u8]) -> Self {
         Self::consumers(group).with_name(consumer)
     }
 
-    pub fn deliveries(group: &[u8]) -> Self {
+    pub(crate) fn deliveries(group: &[u8]) -> Self {
         Self(vec![DELIVERIES]).with_name(group)
     }
 
     /// Returns the path of the index for all consumers of a group.
-    pub fn owners(group: &[u8]) -> Self {
+    pub(crate) fn owners(group: &[u8]) -> Self {
         Self(vec![OWNED]).with_name(group)
     }
 
-    pub fn owned(group: &[u8], consumer: &[u8]) -> Self {
+    pub(crate) fn owned(group: &[u8], consumer: &[u8]) -> Self {
         Self::owners(group).with_name(consumer)
     }
 
     /// Returns the common prefix of the pending ids of a group, or of one of its consumers.
-    pub fn pending(group: &[u8], consumer: Option<&[u8]>) -> Self {
+    pub(crate) fn pending(group: &[u8], consumer: Option<&[u8]>) -> Self {
         match consumer {
             Some(consumer) => Self::owned(group, consumer),
             None => Self::deliveries(group),
         }
     }
 
-    pub fn with_id(&self, id: Id) -> Self {
+    pub(crate) fn with_id(&self, id: Id) -> Self {
         Self([&self.0[..], &id.encode()].concat())
     }
 
@@ -148,19 +148,19 @@ impl Path {
     }
 
     /// Returns the row with this path and this value.
-    pub fn row(mut self, value: &impl Serialize) -> Bytes {
+    pub(crate) fn row(mut self, value: &impl Serialize) -> Bytes {
         labgob::encode_into(value, &mut self.0);
         self.0.into()
     }
 
     /// Adds the row with this path, or replaces its value.
-    pub fn put(self, db: &mut Db<'_>, key: &Bytes, value: &impl Serialize) -> Done {
+    pub(crate) fn put(self, db: &mut Db<'_>, key: &Bytes, value: &impl Serialize) -> Done {
         let old = Place::in_sorted(Stream::of(db, key)?.rows, &self.0);
         db.splice(key, KIND, old.range(), vec![self.row(value)])
     }
 
     /// Removes all rows that begin with this path, and returns their number.
-    pub fn remove(&self, db: &mut Db<'_>, key: &Bytes) -> Done<usize> {
+    pub(crate) fn remove(&self, db: &mut Db<'_>, key: &Bytes) -> Done<usize> {
         db.work(self.0.len())?;
         let old = Stream::of(db, key)?.places(self);
         let count = old.len();
@@ -186,29 +186,29 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> T {
 
 /// The row of an entry.
 #[derive(Clone, Copy)]
-pub struct EntryRow<'a>(&'a [u8]);
+pub(crate) struct EntryRow<'a>(&'a [u8]);
 
 impl<'a> EntryRow<'a> {
-    pub fn id(self) -> Id {
+    pub(crate) fn id(self) -> Id {
         Id::decode(&self.0[1..])
     }
 
-    pub fn size(self) -> usize {
+    pub(crate) fn size(self) -> usize {
         self.0.len()
     }
 
     /// Returns the fields and their values, alternating.
-    pub fn words(self) -> Vec<Bytes> {
+    pub(crate) fn words(self) -> Vec<Bytes> {
         decode(self.value())
     }
 
     /// Returns the number of [words](Self::words), without decoding them.
-    pub fn word_count(self) -> usize {
+    pub(crate) fn word_count(self) -> usize {
         labgob::decode_prefix::<usize>(self.value()).map_or(0, |(count, _)| count)
     }
 
     /// Returns about the length of all [words](Self::words), without decoding them.
-    pub fn word_bytes(self) -> usize {
+    pub(crate) fn word_bytes(self) -> usize {
         let lengths = (1 + self.word_count()) * labgob::encoded_len(&0_usize);
         self.value().len().saturating_sub(lengths)
     }
@@ -220,26 +220,26 @@ impl<'a> EntryRow<'a> {
 
 /// The stream of a key. A missing key has no entries and no groups.
 #[derive(Clone, Copy)]
-pub struct Stream<'a> {
+pub(crate) struct Stream<'a> {
     rows: &'a Rows,
 }
 
 impl<'a> Stream<'a> {
     /// Fails if the key has another type.
-    pub fn of(db: &'a Db<'_>, key: &[u8]) -> Done<Self> {
+    pub(crate) fn of(db: &'a Db<'_>, key: &[u8]) -> Done<Self> {
         Ok(Self { rows: db.rows(key, Type::Stream)? })
     }
 
-    pub fn exists(self) -> bool {
+    pub(crate) fn exists(self) -> bool {
         !self.rows.is_empty()
     }
 
     /// Returns the number of entries.
-    pub fn len(self) -> usize {
+    pub(crate) fn len(self) -> usize {
         self.rows.count_below(&[HEADER])
     }
 
-    pub fn header(self) -> Header {
+    pub(crate) fn header(self) -> Header {
         match self.rows.get(self.len()) {
             Some(row) => decode(&row[1..]),
             None => Header::default(),
@@ -255,31 +255,31 @@ impl<'a> Stream<'a> {
         Some(decode(&self.row(path)?[path.0.len()..]))
     }
 
-    pub fn entry(self, id: Id) -> Option<EntryRow<'a>> {
+    pub(crate) fn entry(self, id: Id) -> Option<EntryRow<'a>> {
         self.row(&Path::entry(id)).map(EntryRow)
     }
 
-    pub fn group(self, name: &[u8]) -> Option<Group> {
+    pub(crate) fn group(self, name: &[u8]) -> Option<Group> {
         self.value(&Path::group(name))
     }
 
-    pub fn consumer(self, group: &[u8], name: &[u8]) -> Option<Consumer> {
+    pub(crate) fn consumer(self, group: &[u8], name: &[u8]) -> Option<Consumer> {
         self.value(&Path::consumer(group, name))
     }
 
-    pub fn delivery(self, group: &[u8], id: Id) -> Option<Delivery> {
+    pub(crate) fn delivery(self, group: &[u8], id: Id) -> Option<Delivery> {
         self.value(&Path::deliveries(group).with_id(id))
     }
 
-    pub fn first_entry(self) -> Option<EntryRow<'a>> {
+    pub(crate) fn first_entry(self) -> Option<EntryRow<'a>> {
         self.rows.get(0).filter(|row| row[0] == ENTRIES).map(EntryRow)
     }
 
-    pub fn last_entry(self) -> Option<EntryRow<'a>> {
+    pub(crate) fn last_entry(self) -> Option<EntryRow<'a>> {
         self.rows.get(self.len().checked_sub(1)?).map(EntryRow)
     }
 
-    pub fn has_entries_after(self, id: Id) -> bool {
+    pub(crate) fn has_entries_after(self, id: Id) -> bool {
         self.last_entry().is_some_and(|last| last.id() > id)
     }
 
@@ -291,17 +291,17 @@ impl<'a> Stream<'a> {
     }
 
     /// Returns the places of the rows that begin with a path.
-    pub fn places(self, path: &Path) -> Range<usize> {
+    pub(crate) fn places(self, path: &Path) -> Range<usize> {
         self.span(path, path)
     }
 
     /// Returns the places of the entries from one id to another.
-    pub fn places_between(self, first: Id, last: Id) -> Range<usize> {
+    pub(crate) fn places_between(self, first: Id, last: Id) -> Range<usize> {
         self.span(&Path::entry(first), &Path::entry(last))
     }
 
     /// Iterates over the entries at these places.
-    pub fn entries(
+    pub(crate) fn entries(
         self,
         places: Range<usize>,
     ) -> impl DoubleEndedIterator<Item = EntryRow<'a>> + ExactSizeIterator {
@@ -309,7 +309,7 @@ impl<'a> Stream<'a> {
     }
 
     /// Iterates over the ids that follow a path, from one id to another.
-    pub fn ids(
+    pub(crate) fn ids(
         self,
         path: &Path,
         first: Id,
@@ -321,12 +321,12 @@ impl<'a> Stream<'a> {
     }
 
     /// Iterates over the groups with their names.
-    pub fn groups(self) -> impl ExactSizeIterator<Item = (Vec<u8>, Group)> + use<'a> {
+    pub(crate) fn groups(self) -> impl ExactSizeIterator<Item = (Vec<u8>, Group)> + use<'a> {
         self.named(&Path::groups())
     }
 
     /// Iterates over the consumers of a group with their names.
-    pub fn consumers(
+    pub(crate) fn consumers(
         self,
         group: &[u8],
     ) -> impl ExactSizeIterator<Item = (Vec<u8>, Consumer)> + use<'a> {
@@ -371,7 +371,7 @@ impl Stream<'_> {
     }
 
     /// Returns how many entries a group hasn't got yet, if that is known.
-    pub fn lag(self, group: Group) -> Option<i64> {
+    pub(crate) fn lag(self, group: Group) -> Option<i64> {
         if self.len() == 0 {
             return Some(0);
         }
@@ -383,7 +383,7 @@ impl Stream<'_> {
     }
 
     /// Returns a group after it has delivered its next entry, which has this id.
-    pub fn advance(self, group: Group, id: Id) -> Group {
+    pub(crate) fn advance(self, group: Group, id: Id) -> Group {
         let read = match group.read {
             Some(read) if self.is_whole_from(group.last) => Some(read.saturating_add(1)),
             _ => self.added_up_to(id),

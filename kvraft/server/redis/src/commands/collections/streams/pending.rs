@@ -10,7 +10,7 @@ use crate::errors::SYNTAX_ERROR;
 use labgob::Bytes;
 
 /// Returns the delivery of a pending id, and counts the work. Panics if the id isn't pending.
-pub fn delivery_of(db: &Db<'_>, stream: Stream<'_>, group: &[u8], id: Id) -> Done<Delivery> {
+pub(crate) fn delivery_of(db: &Db<'_>, stream: Stream<'_>, group: &[u8], id: Id) -> Done<Delivery> {
     let delivery = stream.delivery(group, id).expect("an entry with an owner has been delivered");
     db.work(group.len() + delivery.consumer.len())?;
     Ok(delivery)
@@ -26,7 +26,7 @@ fn stream_with_group<'a>(db: &'a Db<'_>, key: &[u8], group: &[u8]) -> Done<Strea
 }
 
 /// Does `XPENDING`.
-pub fn list(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn list(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let (key, group) = (&words[1], &words[2]);
     let mut options = Options(&words[3..]);
     if options.is_empty() {

@@ -242,7 +242,7 @@ fn begin_stream(out: &mut Out, key: &[u8]) -> Done {
 }
 
 /// Does `XREAD` and `XREADGROUP`.
-pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let query = Query::parse(words)?;
     if query.blocks && db.runs_script {
         let name = String::from_utf8_lossy(&words[0]);
@@ -287,7 +287,7 @@ pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Returns what `XREAD` and `XREADGROUP` wait for, if they have the option `BLOCK`.
-pub fn wait(words: &[Bytes]) -> Option<Wait> {
+pub(crate) fn wait(words: &[Bytes]) -> Option<Wait> {
     let query = Query::parse(words).ok()?;
     if !query.blocks {
         return None;

@@ -13,20 +13,23 @@ const FRAME: usize = 12;
 const ID: usize = 4 * FRAME;
 
 impl Out {
-    pub fn id(&mut self, id: Id) -> Done {
+    pub(crate) fn id(&mut self, id: Id) -> Done {
         self.bulk(id.to_string())
     }
 
-    pub fn ids(&mut self, ids: &[Id]) -> Done {
+    pub(crate) fn ids(&mut self, ids: &[Id]) -> Done {
         self.bulks(ids.iter().map(Id::to_string))
     }
 
-    pub fn entry(&mut self, entry: EntryRow<'_>) -> Done {
+    pub(crate) fn entry(&mut self, entry: EntryRow<'_>) -> Done {
         self.array(2).id(entry.id())?;
         self.bulks(entry.words().iter())
     }
 
-    pub fn entries<'a>(&mut self, entries: impl ExactSizeIterator<Item = EntryRow<'a>>) -> Done {
+    pub(crate) fn entries<'a>(
+        &mut self,
+        entries: impl ExactSizeIterator<Item = EntryRow<'a>>,
+    ) -> Done {
         self.array(entries.len());
         for entry in entries {
             self.entry(entry)?;
@@ -37,20 +40,20 @@ impl Out {
 
 /// Decides how many entries a reader gets. A reply that is too long fails, and so would each retry:
 /// the reader would never get past these entries.
-pub struct ReplyBudget {
+pub(crate) struct ReplyBudget {
     used: usize,
     limit: usize,
 }
 
 impl ReplyBudget {
     /// Returns the budget for one of this many streams in a reply.
-    pub fn among(streams: usize) -> Self {
+    pub(crate) fn among(streams: usize) -> Self {
         Self { used: 0, limit: MAX_ENTRY_BYTES / streams }
     }
 
     /// Counts another entry, and returns whether it fits. The first one always does. `None` stands
     /// for a deleted entry, of which the reply has only the id.
-    pub fn admit(&mut self, entry: Option<EntryRow<'_>>) -> bool {
+    pub(crate) fn admit(&mut self, entry: Option<EntryRow<'_>>) -> bool {
         let is_first = self.used == 0;
         self.used += ID;
         if let Some(entry) = entry {

@@ -9,7 +9,7 @@ use crate::errors::SYNTAX_ERROR;
 use labgob::Bytes;
 
 /// With `~`, entries are removed in blocks of at most this many, as from the nodes of Redis.
-pub const BLOCK: usize = 100;
+pub(crate) const BLOCK: usize = 100;
 /// A block with several entries has fewer bytes than this.
 const BLOCK_BYTES: usize = 4096;
 /// About what Redis needs for an entry beside its fields and values.
@@ -30,7 +30,7 @@ enum Threshold {
 
 /// The options `MAXLEN`, `MINID` and `LIMIT`.
 #[derive(Default)]
-pub struct Trim {
+pub(crate) struct Trim {
     threshold: Option<Threshold>,
     /// Whether the threshold has a `~`, so that more entries may stay.
     is_approximate: bool,
@@ -40,7 +40,7 @@ pub struct Trim {
 
 impl Trim {
     /// Reads the next option, if it is about trimming and has a value. Returns whether it was.
-    pub fn read_option(&mut self, options: &mut Options<'_>) -> Done<bool> {
+    pub(crate) fn read_option(&mut self, options: &mut Options<'_>) -> Done<bool> {
         let [name, _, ..] = options.0 else { return Ok(false) };
         let mut values = Options(&options.0[1..]);
         match &*lower(name) {
@@ -76,14 +76,14 @@ impl Trim {
     }
 
     /// Fails if `LIMIT` doesn't fit the other options.
-    pub fn check_limit(&self) -> Done {
+    pub(crate) fn check_limit(&self) -> Done {
         let Some(limit) = self.limit else { return Ok(()) };
         ensure(limit == 0 || self.threshold.is_some(), LIMIT_WITHOUT_THRESHOLD)?;
         ensure(self.is_approximate, EXACT_LIMIT)
     }
 
     /// Removes entries, and returns their number.
-    pub fn apply(&self, db: &mut Db<'_>, key: &Bytes) -> Done<usize> {
+    pub(crate) fn apply(&self, db: &mut Db<'_>, key: &Bytes) -> Done<usize> {
         let stream = Stream::of(db, key)?;
         let mut count = match self.threshold {
             None => return Ok(0),
@@ -126,7 +126,7 @@ fn not_negative(word: &[u8], error: &'static str) -> Done<usize> {
 }
 
 /// Does `XTRIM`.
-pub fn trim(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub(crate) fn trim(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let mut trim = Trim::default();
     let mut options = Options(&words[2..]);
     while !options.is_empty() {

@@ -3,11 +3,11 @@
 //! A [`Fault::LoseDisk`] destroys the whole disk or only the server's snapshot, and the next start finds a new disk. So
 //! the server takes part again, and must get its state from the others.
 
-use super::draw::{draw_crash_notice, some_of};
-use super::phases::{recover, run_case, wait_until};
-use super::{AnyCase, FuzzCase, Subject};
+use crate::fuzz::draw::{draw_crash_notice, some_of};
+use crate::fuzz::phases::{recover, run_case, wait_until};
+use crate::fuzz::{AnyCase, FuzzCase, Subject};
 use crate::random::{any_scale, pick};
-use crate::suites::part_server::{may_vote, replace_disk};
+use crate::store::suites::{may_vote, replace_disk};
 use harness::kv_cluster::Setup;
 use harness::run::{Options, Report, Testbed};
 use harness::script::Script;
@@ -19,7 +19,7 @@ use labrpc::{CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime, 
 use std::time::Duration;
 
 /// Draws a case.
-pub(super) fn draw(seed: u64) -> FuzzCase {
+pub(crate) fn draw(seed: u64) -> FuzzCase {
     let rng = &mut Rng::stream(seed, [3, 4, 0]); // The systems of the labs have 0 to 3.
     let mut case = draw_settings(seed, rng);
     draw_faults(&mut case, rng);
@@ -110,7 +110,7 @@ pub(super) fn draw_losses(case: &FuzzCase, rng: &mut Rng, cluster: usize) -> Vec
 }
 
 /// Runs a case.
-pub(super) fn run(whole: &AnyCase, options: &Options) -> Report {
+pub(crate) fn run(whole: &AnyCase, options: &Options) -> Report {
     let case = &whole.settings;
     let cluster = |options: &Options| with_syncs_of(whole, cluster(case, options));
     run_case(Subject::Server, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
@@ -127,7 +127,7 @@ pub(super) fn with_syncs_of<C: Testbed>(case: &AnyCase, mut cluster: C) -> C {
 pub(super) fn setup(case: &FuzzCase, options: &Options) -> Setup<Config> {
     let config =
         Config { part_bytes: case.part_bytes, shares_room: true, ..case.rsm_config().into() };
-    super::kv::setup(case, options).with_config(config)
+    crate::fuzz::kv::setup(case, options).with_config(config)
 }
 
 pub(super) fn cluster(case: &FuzzCase, options: &Options) -> GatewayCluster {

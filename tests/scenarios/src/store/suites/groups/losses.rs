@@ -17,7 +17,7 @@ use labrpc::{CrashPoint, Network};
 
 const LOSS: &str = "proof of a loss";
 
-pub async fn interrupted_moves_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn interrupted_moves_server(lab: GroupLab) -> Outcome {
     start(&lab, 3, with_large_slot).await?;
     let slot = large_slot();
     move_slot(&lab, slot_of(b"other"), 2).await?;
@@ -34,7 +34,7 @@ pub async fn interrupted_moves_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
-pub async fn unconfirmed_moves_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn unconfirmed_moves_server(lab: GroupLab) -> Outcome {
     start(&lab, 3, without_clients).await?;
     let (slot, [a, b]) = (slot_of(b"s1"), [0, 1].map(|group| server(&lab, group)));
     lab.order(Order::Move(0..SLOTS, 0)).await?;
@@ -51,7 +51,7 @@ pub async fn unconfirmed_moves_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
-pub async fn lost_groups_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn lost_groups_server(lab: GroupLab) -> Outcome {
     start(&lab, 3, with_large_slot).await?;
     // Group 0 keeps the plan.
     let (slot, lost) = (large_slot(), lab.below(2) as usize);
@@ -91,7 +91,7 @@ pub async fn lost_groups_server(lab: GroupLab) -> Outcome {
     Ok(())
 }
 
-pub async fn heirs_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn heirs_server(lab: GroupLab) -> Outcome {
     start(&lab, 5, without_clients).await?;
     lab.destroy(4);
     lab.order(Order::GiveUp(4)).await?;
@@ -116,7 +116,7 @@ pub async fn heirs_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
-pub async fn unknown_groups_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn unknown_groups_server(lab: GroupLab) -> Outcome {
     start(&lab, 2, |_| {}).await?;
     boot(&lab, 1, |_| {});
     let [absent, new] = [1, 2].map(|group| server(&lab, group));
@@ -155,7 +155,7 @@ impl Transport for Firewall {
     }
 }
 
-pub async fn hidden_groups_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn hidden_groups_server(lab: GroupLab) -> Outcome {
     start(&lab, 2, without_clients).await?;
     let mut blind = lab.servers(0);
     blind.remove(lab.below(3) as usize);
@@ -173,7 +173,7 @@ pub async fn hidden_groups_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
-pub async fn several_losses_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn several_losses_server(lab: GroupLab) -> Outcome {
     start(&lab, 4, |_| {}).await?;
     let store = lab.cluster().addresses(3);
     let lost = [lab.below(2) as usize, 2];

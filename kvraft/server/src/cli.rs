@@ -1,4 +1,4 @@
-//! The program `kvraft`: a replicated key/value store that speaks the Redis protocol.
+//! The commands of the program `kvraft`.
 
 mod admin;
 mod advice;
@@ -23,9 +23,9 @@ mod status;
 #[expect(clippy::disallowed_types, reason = "its servers are real")]
 mod transfer;
 
+use crate::access::Access;
+use crate::{serve, with_config_file};
 use clap::{Parser, Subcommand};
-use kvraft_server::access::Access;
-use kvraft_server::{serve, with_config_file};
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -33,7 +33,7 @@ use std::process::ExitCode;
 ///
 /// Without a command, starts a cluster on this machine.
 #[derive(Parser)]
-#[command(name = "kvraft", version = labgob::internal::RELEASE)]
+#[command(name = "kvraft", version)]
 #[command(args_conflicts_with_subcommands = true)]
 #[command(mut_args(serve::expand_paths), mut_subcommands(|it| it.mut_args(serve::expand_paths)))]
 struct Arguments {
@@ -115,7 +115,8 @@ enum Command {
     Certificates(certificates::Certificates),
 }
 
-fn main() -> ExitCode {
+/// Runs the program with the arguments of this process.
+pub fn main() -> ExitCode {
     match arguments().and_then(|arguments| run(Arguments::parse_from(arguments))) {
         Ok(status) => status,
         Err(why) => {
@@ -190,12 +191,7 @@ mod tests {
     #[test]
     fn version_names_the_release() {
         let output = Arguments::try_parse_from(["kvraft", "--version"]).map(drop).unwrap_err();
-        assert_eq!(output.to_string(), format!("kvraft {}\n", labgob::internal::RELEASE));
-    }
-
-    #[test]
-    fn the_release_is_the_version_of_this_package() {
-        assert_eq!(labgob::internal::RELEASE, env!("CARGO_PKG_VERSION"));
+        assert_eq!(output.to_string(), format!("kvraft {}\n", env!("CARGO_PKG_VERSION")));
     }
 
     #[test]

@@ -47,7 +47,7 @@ async fn place(lab: &GroupLab, key: &str, group: usize, gateway: NodeId) -> Outc
     lab.call(gateway, Command::Get { key: key.into() }).await.map(drop)
 }
 
-pub async fn repeated_writes_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn repeated_writes_server(lab: GroupLab) -> Outcome {
     const DELAY: Duration = Duration::from_secs(2);
     start(&lab, 3, without_clients).await?;
     let [a, b, gateway] = [0, 1, 2].map(|group| server(&lab, group));
@@ -121,7 +121,7 @@ async fn append_past(lab: &GroupLab, old: NodeId, gateway: NodeId) -> Task<Answe
     write
 }
 
-pub async fn deposed_leaders_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn deposed_leaders_server(lab: GroupLab) -> Outcome {
     start(&lab, 2, with_stubborn_leaders).await?;
     let (old, gateway) = (leader(&lab, 0).await?, server(&lab, 1));
     place(&lab, "k", 1, gateway).await?;
@@ -137,7 +137,7 @@ pub async fn deposed_leaders_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
-pub async fn refused_copies_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn refused_copies_server(lab: GroupLab) -> Outcome {
     start(&lab, 2, with_stubborn_leaders).await?;
     let gateway = server(&lab, 1);
     place(&lab, "k", 0, gateway).await?;
@@ -160,7 +160,7 @@ async fn writes(lab: &GroupLab, server: NodeId) -> u64 {
     lab.request(server, request).await.expect("the server is up").writes
 }
 
-pub async fn own_sessions_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn own_sessions_server(lab: GroupLab) -> Outcome {
     const COUNTS: &str = "counts of writes";
     start(&lab, 2, without_clients).await?;
     let [a, b] = [0, 1].map(|group| server(&lab, group));
@@ -222,7 +222,7 @@ async fn is_unchanged(lab: &GroupLab, gateway: NodeId, version: i64) -> Outcome<
     lab.call(gateway, when).await.map(|response| response != Response::Value(None))
 }
 
-pub async fn moving_watches_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn moving_watches_server(lab: GroupLab) -> Outcome {
     start(&lab, 2, without_clients).await?;
     let gateway = server(&lab, lab.below(2) as usize);
     move_slot(&lab, slot("k"), 0).await?;
@@ -250,7 +250,7 @@ pub async fn moving_watches_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
-pub async fn lost_watches_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn lost_watches_server(lab: GroupLab) -> Outcome {
     start(&lab, 2, without_clients).await?;
     let lost = lab.below(2) as usize;
     let gateway = server(&lab, 1 - lost);
@@ -266,7 +266,7 @@ pub async fn lost_watches_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
-pub async fn moving_deadlines_server(lab: GroupLab) -> Outcome {
+pub(crate) async fn moving_deadlines_server(lab: GroupLab) -> Outcome {
     const LIFE: Duration = Duration::from_secs(2);
     start(&lab, 2, without_clients).await?;
     let gateway = server(&lab, 0);

@@ -52,7 +52,7 @@ fn probes(key: &str) -> [(Command, Response); 5] {
 }
 
 /// All clocks show the same time, and the leader gets its own messages at once, so the script knows the deadline.
-pub async fn expired_keys_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn expired_keys_server(lab: GatewayLab) -> Outcome {
     lab.cluster().clients_mut().stop();
     let [leader, a, b] = leader_first(&lab).await;
     // An entry is often committed later than a read that begins after it could be.
@@ -94,7 +94,7 @@ pub async fn expired_keys_server(lab: GatewayLab) -> Outcome {
 }
 
 /// Leaders crash, and clocks are fast or slow by up to a tenth.
-pub async fn late_deadlines_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn late_deadlines_server(lab: GatewayLab) -> Outcome {
     lab.cluster().clients_mut().stop();
     let all = servers(&lab);
     // How much later a key can expire. A new leader goes on from the last time that the old one told, at most a second ago.
@@ -170,7 +170,7 @@ fn restored(old: &Disk) -> Result<Disk, labgob::Error> {
 }
 
 /// The old cluster has had more terms than the new one gets.
-pub async fn restored_deadlines_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn restored_deadlines_server(lab: GatewayLab) -> Outcome {
     lab.cluster().clients_mut().stop();
     for _ in 0..3 + lab.below(3) {
         let [leader, ..] = leader_first(&lab).await;

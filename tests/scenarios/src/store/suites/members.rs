@@ -146,7 +146,7 @@ fn crash(lab: &GatewayLab, server: NodeId) {
     lab.world(|world| world.crash(server, CrashPoint::Now));
 }
 
-pub async fn replacements_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn replacements_server(lab: GatewayLab) -> Outcome {
     for old in begin(&lab).await {
         send_commands(&lab, 60);
         add(&lab, old, Some(old)).await?;
@@ -155,7 +155,7 @@ pub async fn replacements_server(lab: GatewayLab) -> Outcome {
     end(&lab).await
 }
 
-pub async fn one_to_five_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn one_to_five_server(lab: GatewayLab) -> Outcome {
     let [first, second, single] = begin(&lab).await;
     for old in [first, second] {
         expect_done(&lab, single, ChangeRequest::Remove(old)).await?;
@@ -182,7 +182,7 @@ pub async fn one_to_five_server(lab: GatewayLab) -> Outcome {
     end(&lab).await
 }
 
-pub async fn dead_voter_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn dead_voter_server(lab: GatewayLab) -> Outcome {
     let [old, leader, dead] = begin(&lab).await;
     let fourth = expect_done(&lab, old, addition(&lab, None)).await?;
     crash(&lab, dead);
@@ -204,7 +204,7 @@ pub async fn dead_voter_server(lab: GatewayLab) -> Outcome {
     end(&lab).await
 }
 
-pub async fn unfit_learner_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn unfit_learner_server(lab: GatewayLab) -> Outcome {
     let [leader, follower, third] = begin(&lab).await;
     let new = expect_done(&lab, leader, addition(&lab, Some(leader))).await?;
     lab.set_link(new, follower, false);
@@ -230,7 +230,7 @@ pub async fn unfit_learner_server(lab: GatewayLab) -> Outcome {
     end(&lab).await
 }
 
-pub async fn cut_off_change_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn cut_off_change_server(lab: GatewayLab) -> Outcome {
     let [old, second, third] = begin(&lab).await;
     let learner = expect_done(&lab, old, addition(&lab, None)).await?;
     lab.set_link(learner, third, false);
@@ -264,7 +264,7 @@ pub async fn cut_off_change_server(lab: GatewayLab) -> Outcome {
     end(&lab).await
 }
 
-pub async fn missed_changes_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn missed_changes_server(lab: GatewayLab) -> Outcome {
     let [leader, second, behind] = begin(&lab).await;
     let fourth = add(&lab, leader, None).await?;
     add(&lab, leader, None).await?;
@@ -289,7 +289,7 @@ pub async fn missed_changes_server(lab: GatewayLab) -> Outcome {
     end(&lab).await
 }
 
-pub async fn late_rejoin_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn late_rejoin_server(lab: GatewayLab) -> Outcome {
     let [leader, _, lost] = begin(&lab).await;
     add(&lab, leader, None).await?;
     lose_disk(&lab, lost);
@@ -304,7 +304,7 @@ pub async fn late_rejoin_server(lab: GatewayLab) -> Outcome {
     end(&lab).await
 }
 
-pub async fn outdated_voter_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn outdated_voter_server(lab: GatewayLab) -> Outcome {
     let old = NodeId::new(0);
     lab.cluster().set_level(old, 0);
     restart(&lab, old);
@@ -345,7 +345,7 @@ async fn expect_hand_over(lab: &GatewayLab, next: NodeId, limit: Duration) -> Ou
     Ok(())
 }
 
-pub async fn hand_overs_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn hand_overs_server(lab: GatewayLab) -> Outcome {
     let turns = begin(&lab).await.into_iter().cycle().skip(1).take(6);
     for next in turns.clone() {
         expect_hand_over(&lab, next, Duration::from_millis(200)).await?;

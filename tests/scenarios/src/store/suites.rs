@@ -10,7 +10,7 @@ pub(crate) mod members;
 mod restarts;
 mod updates;
 
-use super::scenarios;
+use crate::suites::scenarios;
 use harness::internal::reference::check_refusals;
 use harness::node::Node;
 use harness::run::Testbed;

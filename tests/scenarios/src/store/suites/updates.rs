@@ -25,12 +25,12 @@ fn disk_levels(lab: &GatewayLab) -> Vec<u16> {
 }
 
 /// A new kind of write. It changes nothing, and is possible when the store is full.
-pub fn new_write() -> Command {
+pub(crate) fn new_write() -> Command {
     let (key, expires) = ("new".into(), Expires::Never);
     Command::Expire { key, expires, only_if: None, stamp: Stamp::default() }
 }
 
-pub async fn updates_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn updates_server(lab: GatewayLab) -> Outcome {
     for server in servers(&lab) {
         start(&lab, server, OLD);
     }

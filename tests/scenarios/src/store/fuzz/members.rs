@@ -3,10 +3,11 @@
 //! The servers of a case are *addresses*: a fault hits the latest server there. The first ones have the founders. A removed server goes
 //! on running until its address is needed. The operator's changes come from the seed.
 
-use super::phases::run_case;
-use super::{AnyCase, FuzzCase, Subject, server};
+use super::server;
+use crate::fuzz::phases::run_case;
+use crate::fuzz::{AnyCase, FuzzCase, Subject};
 use crate::random::{any_scale, pick};
-use crate::suites::part_server::{may_vote, members::voters, replace_disk};
+use crate::store::suites::{may_vote, members::voters, replace_disk};
 use harness::run::{Options, Report};
 use harness::store::gateway_cluster::GatewayLab;
 use harness::{Outcome, ensure};
@@ -23,7 +24,7 @@ const ADDITIONS: usize = 8;
 const SPARE_MACHINES: usize = 48;
 
 /// Draws the settings of a case.
-pub(super) fn draw(seed: u64) -> FuzzCase {
+pub(crate) fn draw(seed: u64) -> FuzzCase {
     let rng = &mut Rng::stream(seed, [3, 4, 1]);
     let mut case = FuzzCase {
         servers: pick(rng, &[3, 4, 4, 5, 6]),
@@ -45,7 +46,7 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
 }
 
 /// Runs a case.
-pub(super) fn run(whole: &AnyCase, options: &Options) -> Report {
+pub(crate) fn run(whole: &AnyCase, options: &Options) -> Report {
     let case = &whole.settings;
     let founders = [1, 2, 3, 3, 3, 4, 5][(case.seed % 7) as usize].min(case.servers);
     let first = FuzzCase { servers: founders, pre_vote: true, check_quorum: true, ..case.clone() };

@@ -12,7 +12,7 @@ use labrpc::{CrashPoint, NodeId, Persister, World};
 
 /// Without a limit, a message with the longest entries couldn't be decoded, and their receiver would never catch up. That takes
 /// too much memory for a scenario, so this one checks the limit itself.
-pub async fn long_entries_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn long_entries_server(lab: GatewayLab) -> Outcome {
     let limit = raft::Config::default().max_append_bytes;
     lab.cluster().clients_mut().set_workload(Workload { commands: 0, ..Workload::default() });
     // Beside its entries, a message has a few numbers.

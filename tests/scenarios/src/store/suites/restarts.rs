@@ -14,7 +14,7 @@ fn restart_damaged(lab: &GatewayLab, server: NodeId) {
 }
 
 /// The offered snapshot ends before the log of its receiver begins, so the entries in between would be lost.
-pub async fn late_offer_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn late_offer_server(lab: GatewayLab) -> Outcome {
     let [leader, damaged, behind] = leader_first(&lab).await;
     lab.sleep_ms(1_000).await;
     // Without writes, `behind` keeps the snapshot that it offers.
@@ -41,7 +41,7 @@ pub async fn late_offer_server(lab: GatewayLab) -> Outcome {
 }
 
 /// After a restart of all servers, the first commit of the new leader covers its whole log.
-pub async fn reads_after_restart_server(lab: GatewayLab) -> Outcome {
+pub(crate) async fn reads_after_restart_server(lab: GatewayLab) -> Outcome {
     lab.cluster().clients_mut().stop();
     // A server counts the gap before the offset as work, and applies no more entries in this step.
     let slow = Command::Write { key: "long".into(), offset: 1 << 20, value: "".into() };

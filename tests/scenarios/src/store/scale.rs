@@ -5,8 +5,8 @@
 //! but those of a gateway to the replica beside it do. A leader handles three messages for a command from another group, and
 //! one for a command from its followers.
 
-use super::Scale;
 use crate::load::result_of;
+use crate::scale::Scale;
 use harness::Outcome;
 use harness::kv_cluster::Setup;
 use harness::run::Testbed;

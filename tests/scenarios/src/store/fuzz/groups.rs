@@ -1,9 +1,9 @@
 //! Fuzzing of the real server with several groups: a person gives random orders while faults occur.
 
-use super::draw::{LINK_FAULTS, draw_crash_notice, some_of};
-use super::phases::{recover, run_case};
 use super::server::{draw_losses, lose_disk, max_drift_ppm};
-use super::{AnyCase, FuzzCase, Subject};
+use crate::fuzz::draw::{LINK_FAULTS, draw_crash_notice, some_of};
+use crate::fuzz::phases::{recover, run_case};
+use crate::fuzz::{AnyCase, FuzzCase, Subject};
 use crate::random::{any_scale, pick};
 use harness::Outcome;
 use harness::run::{Options, Report};
@@ -16,7 +16,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 /// Draws the settings of a case.
-pub(super) fn draw(seed: u64) -> FuzzCase {
+pub(crate) fn draw(seed: u64) -> FuzzCase {
     let rng = &mut Rng::stream(seed, [4, 0, 0]);
     let servers = pick(rng, &[1, 1, 3]);
     let mut case = FuzzCase {
@@ -81,7 +81,7 @@ fn settings(case: &FuzzCase, config: Config) -> Settings {
 }
 
 /// Runs a case.
-pub(super) fn run(whole: &AnyCase, options: &Options) -> Report {
+pub(crate) fn run(whole: &AnyCase, options: &Options) -> Report {
     let case = &whole.settings;
     let mut setup = super::server::setup(case, options);
     setup.network = Network::reliable();
