@@ -12,6 +12,42 @@ use raft::{Index, LogId, Term};
 use std::error::Error;
 use std::fmt::Write;
 
+/// Defines the tests that both lab 3's server and the engine must pass.
+#[macro_export]
+macro_rules! scripts_of_any_server {
+    ($folder:literal) => {
+        support::scripts! { $crate::server_runner::ScriptRunner, $folder, every_script_is_run:
+            replies_when_the_command_is_applied
+            a_deposed_leader_tells_its_clients_to_retry
+            a_new_term_of_the_same_leader_means_retry
+            a_follower_names_the_leader
+            an_operation_in_progress_is_not_proposed_again
+            a_retry_after_completion_gets_the_stored_result
+            a_stale_request_is_dropped
+            a_later_request_replaces_an_earlier_one
+            a_leader_proposes_one_no_op_per_term
+            a_refusal_is_not_recorded
+            an_early_refusal_costs_no_log_entry
+            a_late_copy_can_execute_a_refused_operation
+            internal_operations_have_no_session
+            an_operation_without_a_session_is_done_each_time
+            a_snapshot_is_taken_when_the_log_is_too_large
+            without_a_limit_there_are_no_snapshots
+            a_limit_of_one_byte_means_a_snapshot_whenever_entries_are_applied
+            a_restart_without_a_snapshot_applies_the_log_again
+            a_snapshot_from_the_leader_replaces_the_state
+            a_logged_read_leaves_no_session
+            a_confirmed_read_waits_for_the_read_index
+            a_read_waits_for_confirmation
+            confirmed_reads_are_served_in_order
+            losing_leadership_cancels_reads
+            a_deposed_leader_still_serves_confirmed_reads
+            reads_use_the_log_if_raft_does_not_support_them
+            a_server_refuses_replies
+        }
+    };
+}
+
 /// A command of a server script. The server is n0. The clerk of client 1 is n11, of client 2 n12, …
 #[derive(goldenscript::Command)]
 pub enum Command {

@@ -21,7 +21,7 @@ use std::fs::{self, File};
 use std::net::TcpListener;
 use std::ops::Range;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use support::deadline;
 use support::ports::{self, free_port};
 use tempfile::TempDir;

@@ -1,6 +1,6 @@
 //! A cluster of 0.4.0 with all types of collections, whose server 3 was replaced by server 4.
 
-use super::{MEMBERS_SAMPLE, Promise, hex, reserve, start_restored, unpack};
+use super::{MEMBERS_SAMPLE, hex, reserve, start_restored, unpack};
 use crate::groups::expect_soon;
 use crate::machine::{Client, start_from, stop, wait_for};
 use ring::digest::{SHA256, digest};

@@ -1,6 +1,6 @@
 //! Two groups of 0.5.0 with whole databases, which were killed while database 2 was copied.
 
-use super::{DATABASES_SAMPLE, Promise, reserve, start_restored, unpack};
+use super::{DATABASES_SAMPLE, reserve, start_restored, unpack};
 use crate::groups::expect_soon;
 use crate::machine::{Client, run, start, stop, wait_for};
 use support::ports::free_port;

@@ -1,6 +1,6 @@
 //! A server of 0.6.0 with limited databases, users and a Sentinel port, which was killed.
 
-use super::{EVICTION_SAMPLE, Promise, reserve, start_restored, unpack};
+use super::{EVICTION_SAMPLE, reserve, start_restored, unpack};
 use crate::groups::expect_soon;
 use crate::machine::{Client, start, stop, succeeds, wait_for};
 use std::fs;
