@@ -1,5 +1,7 @@
 //! Tests of real servers. Plain `cargo test` leaves them out: run `cargo test --test slow`.
 
+#![allow(unreachable_pub, reason = "nothing depends on this program")]
+
 #![cfg(unix)]
 
 mod access;
