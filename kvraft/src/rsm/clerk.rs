@@ -7,7 +7,7 @@
 
 use super::{Answer, ClientId, ClientMessage, Outcome, Reply, Request, Seq};
 use labrpc::{Context, Instant, NodeId, Rng};
-use litemap::LiteMap;
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ pub struct Clerk<O, T> {
     /// hints lead back to a silent server again and again, the clerk must still try the others.
     cursor: usize,
     /// The timeout of each server. Servers that are not in the map have [`REQUEST_TIMEOUT`].
-    timeouts: LiteMap<NodeId, Duration>,
+    timeouts: BTreeMap<NodeId, Duration>,
     seq: Seq,
     /// The operation in progress.
     call: Option<Call<O>>,
@@ -102,14 +102,14 @@ struct Call<O> {
     /// For each server, the time of the clerk's last request and the number of requests that have
     /// timed out. After a timeout, the response time is unknown: a reply could belong to any of the
     /// requests.
-    requests: LiteMap<NodeId, (Instant, u32)>,
+    requests: BTreeMap<NodeId, (Instant, u32)>,
     timer: Timer,
 }
 
 impl<O> Call<O> {
     fn new(op: O, refusals: usize, now: Instant) -> Self {
         let timer = Timer::Send(now);
-        Self { op, early_moves: 0, refusals, requests: LiteMap::new(), timer }
+        Self { op, early_moves: 0, refusals, requests: BTreeMap::new(), timer }
     }
 }
 
@@ -135,7 +135,7 @@ impl<O: Clone + Debug, T: Clone + Debug> Clerk<O, T> {
             servers,
             target: 0,
             cursor: 0,
-            timeouts: LiteMap::new(),
+            timeouts: BTreeMap::new(),
             seq: Seq::default(),
             call: None,
             refused: None,

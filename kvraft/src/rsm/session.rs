@@ -13,7 +13,7 @@
 //! number and the result of the latest operation that was done. Earlier operations have been
 //! answered, or the clerk would not have started the next one.
 
-use super::ids::{ClientId, Seq};
+use super::{ClientId, Seq};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Explores every order of events while slots move between groups and a client writes.
 //!
 //! Unlike in `shardkv`, each slot moves on its own and has a number that grows with each move, sessions stay with their
-//! groups, and groups forget sessions. These are the rules of `kvraft_groups`.
+//! groups, and groups forget sessions. These are the rules of `kvraft_store::sharding`.
 //! Only [`kvraft::handover`] is real code.
 //! The rest is a model, in which a group applies a log entry in one step. Each [`Rule`] can be left out, to see what it prevents.
 //!

@@ -27,7 +27,7 @@ pub(crate) const SOLUTIONS: [(&str, &str, &[&str]); 3] = [
     (
         "lab4a",
         "the shard master and the replicated services below it: the solutions of lab4a, and most of lab3, rsm and once",
-        &["kvraft/rsm", "kvraft-rsm/reference", "shardmaster/reference"],
+        &["kvraft/rsm", "shardmaster/reference"],
     ),
 ];
 

@@ -11,14 +11,12 @@ use std::path::Path;
 use toml::{Table, Value};
 
 /// The packages that labs compile, with their folders.
-const PACKAGES: [(&str, &str); 16] = [
+const PACKAGES: [(&str, &str); 14] = [
     ("labgob", "labgob"),
     ("labrpc", "labrpc"),
     ("runtime", "labrpc/runtime"),
     ("raft", "raft"),
     ("kvraft", "kvraft"),
-    ("kvraft-rsm", "kvraft/replicated/engine"),
-    ("kvraft-sharding", "kvraft/sharding"),
     ("shardmaster", "shardmaster"),
     ("shardkv", "shardkv"),
     ("kvsrv", "shardkv/kvsrv"),
@@ -30,13 +28,14 @@ const PACKAGES: [(&str, &str); 16] = [
     ("admission", "tests/admission"),
 ];
 
-/// The first pages of these packages explain their solutions, unless the feature is on.
-const EXPLAINED: [&str; 5] = [
-    "raft/reference",
-    "kvraft/textbook",
-    "kvraft-rsm/reference",
-    "shardmaster/reference",
-    "shardkv/solution",
+/// The comment that opens each of these files explains a solution. A hand-out has it only with the
+/// solution's feature.
+const EXPLAINED: [(&str, &str); 5] = [
+    ("raft/src/lib.rs", "raft/reference"),
+    ("kvraft/src/lib.rs", "kvraft/textbook"),
+    ("kvraft/src/rsm.rs", "kvraft/rsm"),
+    ("shardmaster/src/lib.rs", "shardmaster/reference"),
+    ("shardkv/src/lib.rs", "shardkv/reference"),
 ];
 
 /// Features as `package/feature`, and optional dependencies as `package/dep:name`.
@@ -53,29 +52,12 @@ pub(crate) fn files(root: &Path, course: &Course) -> Result<Files, String> {
     let features = manifests.features(course);
     let mut files = Files::new();
     for (package, folder) in PACKAGES {
-        let is_needed = match package {
-            "runtime" => features.contains("lab/dep:runtime"),
-            "kvraft-sharding" => features.contains("kvraft/dep:kvraft-sharding"),
-            _ => true,
-        };
-        if !is_needed {
+        if package == "runtime" && !features.contains("lab/dep:runtime") {
             continue;
         }
         let is_on = |feature: &str| features.contains(&format!("{package}/{feature}"));
         let (source, lib) = (format!("{folder}/src"), format!("{folder}/src/lib.rs"));
         add_module(root, &lib, &source, &is_on, &mut files)?;
-        if EXPLAINED
-            .iter()
-            .any(|it| it.split('/').next() == Some(package) && !features.contains(*it))
-        {
-            let text = read_text(root, &lib)?;
-            let code: String =
-                text.split_inclusive('\n').skip_while(|it| it.starts_with("//!")).collect();
-            files.insert(
-                lib,
-                format!("//! The types that solutions of the labs share.\n{code}").into(),
-            );
-        }
         if package == "admission" {
             add_module(root, &format!("{source}/main.rs"), &source, &is_on, &mut files)?;
         }
@@ -87,6 +69,15 @@ pub(crate) fn files(root: &Path, course: &Course) -> Result<Files, String> {
         }
         let manifest = manifests.standalone(package, folder, &features);
         files.insert(format!("{folder}/Cargo.toml"), manifest.to_string().into());
+    }
+    for (path, feature) in EXPLAINED {
+        if !features.contains(feature) {
+            let text = read_text(root, path)?;
+            let code: String =
+                text.split_inclusive('\n').skip_while(|it| it.starts_with("//!")).collect();
+            let text = format!("//! The types that solutions of the labs share.\n{code}");
+            files.insert(path.into(), text.into());
+        }
     }
     Ok(files)
 }

@@ -39,8 +39,10 @@ fn revealed(folder: &Path) -> Vec<&'static str> {
     let files = [
         "raft/src/election.rs",
         "raft/src/replication.rs",
-        "kvraft/sharding/src/balance.rs",
+        "shardmaster/src/balance.rs",
         "kvraft/server/store/src/handover.rs",
+        "kvraft/src/rsm.rs",
+        "kvraft/src/rsm/server.rs",
         "kvraft/replicated/engine/src/server.rs",
         "kvraft/server/store/src/lib.rs",
         "kvraft/server/store/src/sharding/router.rs",
@@ -64,12 +66,12 @@ fn only_given_solutions_are_handed_out() {
     for (arguments, says, expected) in [
         ("--year 2024", "It has no solution", vec![]),
         ("--labs versions,lab2,rsm", "It has no solution", vec![]),
-        ("--year 2025", "like the clerk of versions", vec!["kvraft/sharding/src/balance.rs"]),
+        ("--year 2025", "like the clerk of versions", vec!["shardmaster/src/balance.rs"]),
         ("--labs lab3 --give Raft", "It reveals Raft", raft.to_vec()),
         (
             "--labs moves --give lab2,rsm",
             "the replicated state machine",
-            [&raft[..], &["kvraft/sharding/src/balance.rs", "shardkv/kvsrv/src/reference/rsm.rs"]]
+            [&raft[..], &["shardmaster/src/balance.rs", "shardkv/kvsrv/src/reference/rsm.rs"]]
                 .concat(),
         ),
     ] {

@@ -9,27 +9,23 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders with solutions.
-const SOLUTIONS: [&str; 9] = [
+const SOLUTIONS: [&str; 7] = [
     "raft/src",
     "kvraft/src",
     "kvraft/replicated/engine/src",
-    "kvraft/sharding/src",
     "kvraft/server/store/src",
-    "kvraft/server/store/src/sharding",
     "shardmaster/src",
     "shardkv/src",
     "shardkv/kvsrv/src",
 ];
 
 /// The files in these folders with the types and traits that students use.
-const INTERFACES: [&str; 16] = [
+const INTERFACES: [&str; 14] = [
     "raft/src/consensus.rs",
-    "raft/src/members.rs",
     "raft/src/types.rs",
     "kvraft/src/kv.rs",
-    "kvraft/replicated/engine/src/config.rs",
+    "kvraft/src/rsm/config.rs",
     "kvraft/src/rsm/ids.rs",
-    "kvraft/sharding/src/lib.rs",
     "shardmaster/src/config.rs",
     "shardmaster/src/op.rs",
     "shardkv/src/lab.rs",
@@ -54,11 +50,15 @@ fn permitted(course: &Course) -> Vec<&'static str> {
         paths.push("shardkv/kvsrv/src/reference/rsm.rs");
     }
     if course.gives("lab4a") {
-        paths.extend(["kvraft/replicated/engine/src", "kvraft/src/recorded.rs"]);
-        paths.extend(["shardmaster/src/lib.rs", "shardmaster/src/master.rs"]);
+        paths.extend(["kvraft/src/rsm", "kvraft/src/rsm.rs"]);
+        paths.extend([
+            "shardmaster/src/lib.rs",
+            "shardmaster/src/clerk.rs",
+            "shardmaster/src/master.rs",
+        ]);
     }
     if course.gives("lab4a") || course.has("moves") {
-        paths.extend(["kvraft/sharding/src/balance.rs", "shardmaster/src/balance.rs"]);
+        paths.push("shardmaster/src/balance.rs");
     }
     paths
 }
@@ -115,7 +115,10 @@ impl Solutions {
         let mut files = BTreeMap::<_, Vec<_>>::new();
         for (path, mut text) in SOLUTIONS.iter().flat_map(|it| texts(&root().join(it))) {
             // The root of a package explains its solution. The names of its items are no secret.
-            if path.ends_with("lib.rs") && !text.contains("\nimpl") && !text.contains("\npub fn") {
+            if (path.ends_with("lib.rs") || path.ends_with("kvraft/src/rsm.rs"))
+                && !text.contains("\nimpl")
+                && !text.contains("\npub fn")
+            {
                 text = text.split_inclusive('\n').filter(|it| it.starts_with("//!")).collect();
             }
             for passage in passages(&text) {
@@ -160,7 +163,7 @@ fn the_search_finds_code_and_the_first_pages_of_packages() {
     let solutions = Solutions::read();
     for file in [
         "kvraft/src/client.rs",
-        "kvraft/replicated/engine/src/lib.rs",
+        "kvraft/src/rsm.rs",
         "kvraft/server/store/src/handover.rs",
         "kvraft/server/store/src/lib.rs",
         "shardmaster/src/clerk.rs",

@@ -6,4 +6,5 @@ pub mod group_cluster;
 pub mod recorded;
 mod replica;
 
+pub use engine::{Engine, StoreClerk};
 pub use replica::StoreReplica;

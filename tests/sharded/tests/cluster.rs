@@ -183,6 +183,20 @@ fn errors_say_what_to_do() {
     stop(cluster);
 }
 
+#[test]
+fn the_data_of_version_0_8_0_is_opened() {
+    let machine = Machine::new();
+    support::released::unpack("labs-0.8.0.tar.xz", machine.home.path());
+    fs::rename(machine.home.path().join("lab4"), machine.data()).unwrap();
+    let sample = fs::read(format!("{}/labs-0.8.0.json", support::released::DATA)).unwrap();
+    let sample: serde_json::Value = serde_json::from_slice(&sample).unwrap();
+    let cluster = machine.start();
+    for (key, value) in sample["values"]["lab4"].as_object().unwrap() {
+        assert_eq!(machine.ask(&format!("GET {key}")), *value, "{key}");
+    }
+    stop(cluster);
+}
+
 /// Checks that the launcher starts no server, and prints one error.
 fn expect_refusal(launcher: &mut Command, expected: &str) {
     let output = deadline::output(launcher);

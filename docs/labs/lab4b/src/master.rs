@@ -35,9 +35,6 @@ fn wrapped(message: InnerMessage) -> Message {
     match message {
         rsm::Message::Raft(message) => Message::Raft(message),
         rsm::Message::Client(message) => Message::Master(message),
-        rsm::Message::Part(_) | rsm::Message::HasRoom(_) => {
-            unreachable!("the master doesn't use the settings that need these messages")
-        }
     }
 }
 

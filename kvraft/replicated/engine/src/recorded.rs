@@ -81,13 +81,9 @@ impl Setup {
     }
 }
 
-/// The paths that recordings have for the types that `kvraft` re-exports.
-const RECORDED_PATHS: [(&str, &str); 4] = [
-    ("kvraft_rsm::", "kvraft::rsm::"),
-    ("kvraft_sharding::handover::", "kvraft::handover::"),
-    ("kvraft_store::slots::", "kvraft::slots::"),
-    ("kvraft_store::", "kvraft::store::"),
-];
+/// The names that recordings have for two packages.
+const RECORDED_PATHS: [(&str, &str); 2] =
+    [("kvraft_engine::", "kvraft::rsm::"), ("kvraft_store::", "kvraft::store::")];
 
 /// Returns the name of a service in recordings. It must be the same in every version.
 fn recorded_name<S>() -> String {

@@ -1,7 +1,6 @@
 //! Tests of real servers. Plain `cargo test` leaves them out: run `cargo test --test slow`.
 
 #![allow(unreachable_pub, reason = "nothing depends on this program")]
-
 #![cfg(unix)]
 
 mod access;

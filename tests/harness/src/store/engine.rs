@@ -25,7 +25,8 @@ impl KvImpl {
     }
 }
 
-struct Engine;
+/// The engine with the store, as a solution of lab 3.
+pub struct Engine;
 
 impl Lab3 for Engine {
     type Message = Message;
@@ -60,7 +61,8 @@ impl LabServer for Server<Store, RecordingRaft<Raft>> {
     }
 }
 
-struct StoreClerk(Clerk<Command, Response>);
+/// A clerk that turns the labs' operations into commands of the store.
+pub struct StoreClerk(Clerk<Command, Response>);
 
 impl Process for StoreClerk {
     type Message = Message;

@@ -1,4 +1,4 @@
-//! The simulated cluster of the real server with several groups (`kvraft_groups`).
+//! The simulated cluster of the real server with several groups (`kvraft_store::sharding`).
 //!
 //! Each server is a gateway and a member, with clients of its own that send random commands all the time. A script adds
 //! groups, gives the [orders](Order) that people give, and injects faults. [`GroupLab`] has its functions.

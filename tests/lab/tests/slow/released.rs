@@ -18,10 +18,15 @@ programs! {
 }
 
 use crate::programs_of_users_must_compile::queue::Queue;
+use kvraft::rsm::Config;
+use kvraft::server::{Server, Store};
+use labrpc::{Context, Instant, NodeId, Notes, Process, Rng};
+use raft::Raft;
+use runtime::{Journal, JournalOptions};
 use std::fs;
 use std::process::Command;
 use support::deadline;
-use support::released::DATA;
+use support::released::{DATA, unpack};
 
 /// Runs `lab` in the folder of the samples. It must end with this status, and print this text.
 fn expect(arguments: &str, status: i32, part: &str) {
@@ -68,6 +73,28 @@ fn the_recording_of_a_service_is_replayed() {
     let recording = (file.clone(), fs::read(file).unwrap());
     let run = harness::recorded::replay(&[recording], |_| Queue::default(), None).unwrap();
     assert!(run.failure.is_none() && run.steps == 27, "{:?}: {:?}", run.lives, run.failure);
+}
+
+/// Each server has all entries, so it can go on alone.
+#[test]
+fn the_disks_of_lab_3_are_opened() {
+    let folder = tempfile::tempdir().unwrap();
+    unpack("labs-0.8.0.tar.xz", folder.path());
+    let sample = fs::read(format!("{DATA}/labs-0.8.0.json")).unwrap();
+    let sample: serde_json::Value = serde_json::from_slice(&sample).unwrap();
+    for me in [0, 1, 2].map(NodeId::new) {
+        let path = folder.path().join(format!("lab3/{me}"));
+        let mut disk = Journal::open(&path, JournalOptions::default()).unwrap();
+        let (mut rng, mut sent, mut notes) = (Rng::new(1), Vec::new(), Notes::default());
+        let mut cx = Context::new(me, Instant::ZERO, &mut rng, &mut disk, &mut sent, &mut notes);
+        let mut server = Server::<Raft>::boot(&mut cx, &[me], Store::default(), Config::default());
+        while server.leading_term().is_none() {
+            cx.now = server.next_wakeup().unwrap();
+            server.on_wakeup(&mut cx);
+        }
+        assert_eq!(server.refused(), 0);
+        assert_eq!(serde_json::json!(server.service().values()), sample["values"]["lab3"], "{me}");
+    }
 }
 
 #[test]

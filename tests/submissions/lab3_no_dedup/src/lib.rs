@@ -4,36 +4,32 @@
 //! Expected: some points. Scenarios fail if replies are lost or leaders change.
 
 use lab::kvraft::rsm::{self, Config, Outcome, Service, Sessions};
-use lab::kvraft::store::{self, Command, Response};
+use lab::kvraft::{Clerk, kv::Op, server};
 use lab::labrpc::{Context, Instant, NodeId, Process};
 use lab::raft::{Consensus, Raft};
-use lab::{KvClerkNode, Lab3, LabServer, ReferenceKv};
+use lab::{Lab3, LabServer, ReferenceKv};
 use lab::{RecordingRaft, Replica};
 
 type Message = <ReferenceKv<Raft> as Lab3>::Message;
 
 /// The reference store without sessions.
 #[derive(Clone, Debug, Default)]
-pub struct Store(store::Store);
+pub struct Store(server::Store);
 
 impl Service for Store {
-    type Op = Command;
-    type Reply = Response;
+    type Op = Op;
+    type Reply = String;
 
-    fn apply(&mut self, op: &Command) -> Outcome<Response> {
+    fn apply(&mut self, op: &Op) -> Outcome<String> {
         self.0.apply(op)
     }
 
-    fn sessions(&mut self, _: &Command) -> Option<&mut Sessions<Response>> {
+    fn sessions(&mut self, _: &Op) -> Option<&mut Sessions<String>> {
         None
     }
 
-    fn is_read(op: &Command) -> bool {
-        op.is_read()
-    }
-
-    fn is_idempotent(_: &Command) -> bool {
-        true // not true for `Append`
+    fn is_read(op: &Op) -> bool {
+        server::Store::is_read(op)
     }
 
     fn save(&self) -> Vec<u8> {
@@ -80,7 +76,7 @@ pub struct Lab;
 impl Lab3 for Lab {
     type Message = Message;
     type Server = Server;
-    type Clerk = KvClerkNode<Raft>;
+    type Clerk = Clerk;
 
     fn server(cx: &mut Context<'_, Message>, servers: &[NodeId], config: &Config) -> Server {
         Server(rsm::Server::boot(cx, servers, Store::default(), config.clone()))
