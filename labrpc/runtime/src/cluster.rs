@@ -240,13 +240,13 @@ impl Cluster {
             folders,
             news: self.news_for(to),
             address: self.standing.address.clone(),
-            details: Some(Details {
+            details: Details {
                 password: self.guard.checksum(),
                 offer: Some(self.offer()),
                 voters: self.voters.clone(),
                 old_copies: self.old_copies.iter().copied().collect(),
                 ..Details::default()
-            }),
+            },
         }
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 pub(crate) const PREAMBLE: &[u8; 8] = b"labrpc\x00\x04";
 
 /// The largest message that is accepted, in bytes: the largest request or reply of the store, and
-/// some room. Version 0.4.0 accepts 65 MiB.
+/// some room.
 const MESSAGE_LIMIT: usize = if cfg!(test) { 65 << 20 } else { (1 << 30) + (64 << 20) };
 
 /// A longer message keeps those behind it waiting for so long that their senders should know.

@@ -73,7 +73,7 @@ impl Incoming {
     /// Returns where the sender of a hello is, for the log.
     pub(crate) fn origin(&mut self, hello: &Hello) -> String {
         let source = self.stream.socket().peer_addr().ok().map(|it| it.ip());
-        match (hello.details.as_ref().and_then(|it| it.listen), source) {
+        match (hello.details.listen, source) {
             (Some(listen), Some(ip)) if listen.ip().is_unspecified() || listen.ip() == ip => {
                 SocketAddr::new(ip, listen.port()).to_string()
             }
@@ -157,7 +157,7 @@ impl Incoming {
     /// Keeps an introduction until its sender has answered a challenge.
     pub(crate) fn await_proof(&mut self, hello: Hello, servers: &[String]) -> Result<(), String> {
         if self.challenge.is_none() {
-            let connection = hello.details.as_ref().map_or(0, |it| it.connection);
+            let connection = hello.details.connection;
             let mut challenge = Challenge::new(servers, hello.from, hello.to, connection);
             getrandom::fill(&mut challenge.nonce)
                 .map_err(|error| format!("no random numbers: {error}"))?;

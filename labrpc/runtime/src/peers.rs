@@ -241,14 +241,10 @@ impl Peers {
         }
     }
 
-    /// Returns whether a hello comes from the process at its sender's address, as far as the
-    /// programs can tell.
-    pub(crate) fn has_confirmed(&self, hello: &Hello, now: Instant) -> bool {
-        let peer = self.outgoing.get(&hello.from.into());
-        let Some(details) = &hello.details else {
-            return peer.is_some_and(|it| it.has_earlier_program(now));
-        };
-        peer.and_then(|it| it.confirmation).is_some_and(|it| it.connection == details.connection)
+    /// Returns whether a hello comes from the process at its sender's address.
+    pub(crate) fn has_confirmed(&self, hello: &Hello) -> bool {
+        let confirmation = self.outgoing.get(&hello.from.into()).and_then(|it| it.confirmation);
+        confirmation.is_some_and(|it| it.connection == hello.details.connection)
     }
 
     /// Returns whether a confirmation has come from a server's address since this time.
@@ -357,12 +353,10 @@ impl Peers {
             self.outgoing.get_mut(&number)
         {
             let mut hello = cluster.hello(number as u16);
-            if let Some(details) = &mut hello.details {
-                details.connection = *id;
-                details.listen = Some(self.listen);
-                if !may_see_password {
-                    details.hide_password();
-                }
+            hello.details.connection = *id;
+            hello.details.listen = Some(self.listen);
+            if !may_see_password {
+                hello.details.hide_password();
             }
             let mut bytes = Vec::new();
             write_frame(Kind::Hello, &mut bytes, |bytes| hello.encode_into(bytes));

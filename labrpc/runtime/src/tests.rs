@@ -138,10 +138,14 @@ impl Servers {
         connect(self.addresses[0])
     }
 
-    /// Listens at the address of a server that doesn't run. The first server believes a hello in
-    /// that name only while it can connect there.
+    /// Listens at the address of a server that doesn't run.
     fn occupy(&self, server: usize) -> TcpListener {
         TcpListener::bind(self.addresses[server]).unwrap()
+    }
+
+    /// Lets the first server believe a [`hello`] from `server`, while the socket is open.
+    fn vouch_for(&self, server: usize) -> TcpStream {
+        accept_and_confirm(&self.occupy(server))
     }
 
     /// Introduces itself to the first server, as server `from`, and returns the reason why that
@@ -164,20 +168,46 @@ fn accept(listener: &TcpListener) -> TcpStream {
     deadline::socket(socket)
 }
 
+/// Accepts a server's connection, and confirms it when its greeting has arrived.
+fn accept_and_confirm(listener: &TcpListener) -> TcpStream {
+    let socket = accept(listener);
+    socket.peek(&mut [0]).unwrap();
+    confirm(&socket);
+    socket
+}
+
+/// Tells a server that the connection id in a [`hello`] is that of its sender.
+fn confirm(mut connection: impl Write) {
+    let mut bytes = PREAMBLE.to_vec();
+    let id = Details::default().connection;
+    write_frame(Kind::Hello, &mut bytes, |bytes| labgob::encode_into(&id, bytes));
+    connection.write_all(&bytes).unwrap();
+    connection.flush().unwrap();
+}
+
 /// Returns how server `from` introduces itself to the first server.
 fn hello(servers: &[SocketAddr], from: u16, membership: Membership) -> Hello {
     let servers: Vec<_> = servers.iter().map(ToString::to_string).collect();
     let folders = vec![0; servers.len()];
-    Hello { from, to: 0, servers, membership, folders, news: None, address: None, details: None }
+    Hello {
+        from,
+        to: 0,
+        servers,
+        membership,
+        folders,
+        news: None,
+        address: None,
+        details: Details::default(),
+    }
 }
 
 /// Sends the first frames of a connection, and returns the [`refusal`].
 fn say_hello(hello: &Hello, mut connection: impl Read + Write) -> String {
     let mut bytes = PREAMBLE.to_vec();
-    write_frame(Kind::Hello, &mut bytes, |bytes| labgob::encode_into(hello, bytes));
-    // Only a hello with details gets a confirmation. It waits until the first hello is accepted.
-    let second = Hello { details: Some(Details::default()), ..hello.clone() };
-    write_frame(Kind::Hello, &mut bytes, |bytes| second.encode_into(bytes));
+    // Each hello gets a confirmation. The second hello waits until the first is accepted.
+    for _ in 0..2 {
+        write_frame(Kind::Hello, &mut bytes, |bytes| hello.clone().encode_into(bytes));
+    }
     if let Err(error) = connection.write_all(&bytes) {
         return error.to_string();
     }
@@ -185,21 +215,26 @@ fn say_hello(hello: &Hello, mut connection: impl Read + Write) -> String {
 }
 
 /// Returns the reason that the other side sends, or else the error that ends the connection.
-/// Returns an empty text if a confirmation comes first.
+/// Returns an empty text if two confirmations come first.
 fn refusal(mut connection: impl Read) -> String {
     let (mut frames, mut buffer) = (FrameReader::default(), [0; 4096]);
+    let mut is_confirmed = false;
     loop {
+        match frames.next_frame() {
+            Ok(Some((Kind::Refusal, why))) => return String::from_utf8(why.to_vec()).unwrap(),
+            Ok(Some(_)) if is_confirmed => return String::new(),
+            Ok(Some(_)) => {
+                is_confirmed = true;
+                continue;
+            }
+            Ok(None) => {}
+            Err(why) => return why,
+        }
         match connection.read(&mut buffer) {
             Ok(0) => return "closed".into(),
             Ok(length) => frames.receive(&buffer[..length]),
             Err(error) if error.kind() == ErrorKind::WouldBlock => panic!("the server is silent"),
             Err(error) => return error.to_string(),
-        }
-        match frames.next_frame() {
-            Ok(Some((Kind::Refusal, why))) => return String::from_utf8(why.to_vec()).unwrap(),
-            Ok(Some(_)) => return String::new(),
-            Ok(None) => {}
-            Err(why) => return why,
         }
     }
 }
@@ -245,7 +280,8 @@ fn servers_find_each_other_at_new_addresses() {
 fn a_server_needs_a_certificate_of_its_cluster() {
     let (folder, other) = (certificates(3), certificates(3));
     let servers = Servers::start(1, 3, Some(folder.path()));
-    let _second = accept_encrypted(&servers.occupy(1), &folder, 1).unwrap();
+    let mut second = accept_encrypted(&servers.occupy(1), &folder, 1).unwrap();
+    confirm(&mut second);
     let introduce = |from, folder, certificate| {
         servers.introduce(from, encrypt(folder, certificate, servers.connect()))
     };
@@ -282,8 +318,8 @@ fn a_server_checks_whom_it_has_reached() {
 #[test]
 fn a_cluster_begins_although_a_connection_has_broken() {
     let servers = Servers::start(1, 3, None);
-    let [listener, _third] = [1, 2].map(|it| servers.occupy(it));
-    let broken = accept(&listener);
+    let (listener, _third) = (servers.occupy(1), servers.vouch_for(2));
+    let broken = accept_and_confirm(&listener);
     let mut one = servers.connect();
     assert_eq!(servers.introduce(1, &mut one), "");
     drop(broken);
@@ -309,7 +345,7 @@ fn a_cluster_begins_although_a_connection_has_broken() {
 #[test]
 fn a_server_accepts_clients_when_all_others_have_the_id_of_the_cluster() {
     let servers = Servers::start(1, 3, None);
-    let _others = [1, 2].map(|it| servers.occupy(it));
+    let _others = [1, 2].map(|it| servers.vouch_for(it));
     for from in [1, 2] {
         assert!(TcpStream::connect(servers.clients[0]).is_err());
         let hello = hello(&servers.addresses, from, Membership::Joined(7));
@@ -335,7 +371,7 @@ fn a_server_that_stops_answers_every_request() {
 #[test]
 fn refuses_what_is_no_server_of_this_version() {
     let servers = Servers::start(1, 3, None);
-    let _second = servers.occupy(1);
+    let _second = servers.vouch_for(1);
     assert_eq!(servers.introduce(1, servers.connect()), "");
     for (bytes, expected) in [
         (b"GET / HTTP/1.1\r\n\r\n".as_slice(), "not a server"),
@@ -357,7 +393,7 @@ fn refuses_what_is_no_server_of_this_version() {
 #[test]
 fn refuses_servers_with_another_list_and_those_of_another_cluster() {
     let servers = Servers::start(1, 3, None);
-    let _others = [1, 2].map(|it| servers.occupy(it));
+    let _others = [1, 2].map(|it| servers.vouch_for(it));
     let addresses = &servers.addresses;
     let other = [addresses[0], addresses[1], addresses[1]];
     let joined = |from, id| hello(addresses, from, Membership::Joined(id));
@@ -380,7 +416,7 @@ fn refuses_servers_with_another_list_and_those_of_another_cluster() {
 #[test]
 fn a_late_introduction_does_not_replace_a_newer_connection() {
     let servers = Servers::start(1, 3, None);
-    let _second = accept(&servers.occupy(1));
+    let _second = servers.vouch_for(1);
     let late = servers.connect();
     // The server accepts connections in order, so it has `late` before the next one is opened.
     assert_eq!(servers.introduce(1, servers.connect()), "");

@@ -236,7 +236,7 @@ impl Comparison {
         }
     }
 
-    /// Returns whether a server has sent a report lately. Version 0.4.0 sends none.
+    /// Returns whether a server has sent a report lately.
     pub(crate) fn has_reported(&self, server: NodeId, now: Instant) -> bool {
         self.peers.get(&server).is_some_and(|peer| now < peer.heard_at + REPORT_LIFETIME)
     }

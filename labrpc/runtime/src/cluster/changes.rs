@@ -79,14 +79,13 @@ impl Cluster {
 
     /// Returns the added servers that the sender of a hello refuses, but this server doesn't yet.
     pub(crate) fn new_old_copies(&self, hello: &Hello) -> Vec<u16> {
-        let Some(details) = &hello.details else { return Vec::new() };
         if !self.is_complete() || hello.membership != self.membership {
             return Vec::new();
         }
         // `News::OldCopy` tells a server of its own folder.
         let is_other_added =
             |it: u16| usize::from(it) >= self.servers.len() && it != self.me && it != u16::MAX;
-        let refused = details.old_copies.iter().copied();
+        let refused = hello.details.old_copies.iter().copied();
         refused.filter(|it| is_other_added(*it) && !self.old_copies.contains(it)).collect()
     }
 

@@ -23,9 +23,8 @@ pub(crate) struct Hello {
     /// The address of a sender that was added later.
     #[serde(skip)]
     pub address: Option<String>,
-    /// `None` if the sender's program is of version 0.4.0 or earlier.
     #[serde(skip)]
-    pub details: Option<Details>,
+    pub details: Details,
 }
 
 /// The part of a [`Hello`] that can grow. A receiver ignores bytes after the fields that it knows,
@@ -58,13 +57,9 @@ pub(crate) struct Offer {
 }
 
 impl Hello {
-    pub(crate) fn offer(&self) -> Option<Offer> {
-        self.details.as_ref()?.offer
-    }
-
     /// Returns how the sender's clients log in, if it says so.
     pub(crate) fn login(&self) -> Option<Login> {
-        let details = self.details.as_ref()?;
+        let details = &self.details;
         match details.offer {
             Some(offer) => Some(offer.login),
             None if details.hides_password => None,

@@ -98,7 +98,7 @@ impl Cluster {
     pub(crate) fn check_password(&self, hello: &Hello, verdict: Verdict) -> Result<(), String> {
         let difference = self.password_difference(hello, verdict);
         if !self.trusts(hello, verdict) {
-            let difference = if hello.offer().is_some() { difference } else { None };
+            let difference = if hello.details.offer.is_some() { difference } else { None };
             return Err(explain_missing_proof(hello.from, difference));
         }
         // A removed server must be able to learn of its removal.
@@ -122,15 +122,15 @@ impl Cluster {
         }
         // With a certificate, the word of version 0.8.0 counts, so that it can be rolled back.
         let lacks_password = hello.login() == Some(Login::Open) && self.guard.checksum().is_some();
-        self.guard.record.has_tls && hello.offer().is_none() && !lacks_password
+        self.guard.record.has_tls && hello.details.offer.is_none() && !lacks_password
     }
 
     /// Describes how the password of a hello's sender differs from this server's, if it does.
     pub(crate) fn password_difference(&self, hello: &Hello, verdict: Verdict) -> Option<String> {
         let (own, theirs) = (self.guard.record.login, hello.login()?);
-        let is_same = match hello.offer() {
+        let is_same = match hello.details.offer {
             Some(_) => own == theirs && (own == Login::Open || verdict == Verdict::SamePassword),
-            None => hello.details.as_ref()?.password == self.guard.checksum(),
+            None => hello.details.password == self.guard.checksum(),
         };
         if is_same {
             return None;
@@ -151,7 +151,7 @@ impl Cluster {
             // One of the two may have missed a promotion, and may need the other for a majority.
             let is_voter = usize::from(server) < self.servers.len()
                 || self.voters.contains(&server)
-                || hello.details.as_ref().is_some_and(|it| it.voters.contains(&server));
+                || hello.details.voters.contains(&server);
             !is_voter || !matches!(membership, Membership::Complete(_))
         };
         let both = [(self.me, self.membership), (hello.from, hello.membership)];

@@ -174,7 +174,7 @@ fn an_old_copy_of_an_added_server_is_refused_after_a_restart() {
 }
 
 #[test]
-fn earlier_versions_find_all_that_they_know_in_a_hello_with_details() {
+fn the_news_and_the_details_of_a_hello_follow_its_folders() {
     let (_folders, [a, ..]) = complete_cluster();
     for (hello, news) in [(a.hello(1), u32::MAX), (added(&a, 3).1.hello(1), 0)] {
         let mut bytes = Vec::new();
@@ -184,9 +184,15 @@ fn earlier_versions_find_all_that_they_know_in_a_hello_with_details() {
         assert_eq!(address, hello.address.as_deref().unwrap_or_default().as_bytes());
         assert_eq!(Hello::decode(&bytes), Ok(hello));
     }
-    let mut bytes = Vec::new();
-    Hello { folders: vec![0, 0, 0, 0, 256], details: None, ..a.hello(1) }.encode_into(&mut bytes);
+    let bytes = labgob::encode(&Hello { folders: vec![0, 0, 0, 0, 256], ..a.hello(1) });
     assert!(Hello::decode(&bytes).unwrap_err().contains("unreadable details"));
+}
+
+#[test]
+fn a_hello_without_details_is_refused() {
+    let (_folders, [a, ..]) = complete_cluster();
+    let why = Hello::decode(&labgob::encode(&a.hello(1))).unwrap_err();
+    assert_eq!(why, "server 1 has version 0.4.0 or earlier: upgrade it to 0.8.0 first");
 }
 
 /// Fills a folder as `kvraft restore` does.

@@ -117,7 +117,7 @@ where
     /// Handles a hello that has just arrived. Returns the reason if the connection must be refused.
     fn on_introduction(&mut self, number: usize, hello: Hello) -> Result<Option<String>, Error> {
         let incoming = &mut self.incoming[number];
-        let can_prove = hello.offer().is_some_and(|it| it.has_keys);
+        let can_prove = hello.details.offer.is_some_and(|it| it.has_keys);
         if can_prove && !self.cluster.guard.record.keys.is_empty() && incoming.sender().is_none() {
             return Ok(incoming.await_proof(hello, &self.options.names).err());
         }
@@ -137,7 +137,7 @@ where
         }
         let is_repeated =
             self.incoming[number].hello.as_ref().is_some_and(|it| it.from == hello.from);
-        if is_repeated || self.peers.has_confirmed(&hello, self.state.clock.now()) {
+        if is_repeated || self.peers.has_confirmed(&hello) {
             return self.accept_hello(number, &hello);
         }
         self.hold_claim(number, hello);

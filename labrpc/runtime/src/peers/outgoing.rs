@@ -15,9 +15,6 @@ use std::time::Duration;
 pub(super) const RETRY: std::ops::Range<Duration> =
     Duration::from_millis(20)..Duration::from_secs(1);
 
-/// After this time without a confirmation, a server counts as rolled back to version 0.4.0.
-const ROLLBACK_DELAY: Duration = Duration::from_secs(1);
-
 /// The connection that this server has opened to another.
 pub(super) struct Outgoing {
     pub name: String,
@@ -141,13 +138,6 @@ impl Outgoing {
             }
         }
         Ok(())
-    }
-
-    /// Returns whether a program runs at the server's address that sends no confirmations.
-    pub(crate) fn has_earlier_program(&self, now: Instant) -> bool {
-        let State::Open { since, .. } = self.state else { return false };
-        // After a restart, the same program needs a moment for its first confirmation.
-        self.confirmation.is_none_or(|it| it.at < since && now.since(since) >= ROLLBACK_DELAY)
     }
 
     /// Returns where the server is, for the log.

@@ -10,10 +10,10 @@ use tempfile::TempDir;
 
 const CLUSTER: Membership = Membership::Joined(7);
 
-/// Opens a connection with this id, as the second server. `None` stands for version 0.4.0.
-fn claim(servers: &Servers, id: Option<u64>, membership: Membership) -> TcpStream {
+/// Opens a connection with this id, as the second server.
+fn claim(servers: &Servers, connection: u64, membership: Membership) -> TcpStream {
     let listen = Some("0.0.0.0:9".parse().unwrap());
-    let details = id.map(|connection| Details { connection, listen, ..Details::default() });
+    let details = Details { connection, listen, ..Details::default() };
     let hello = Hello { details, ..hello(&servers.addresses, 1, membership) };
     send(hello, servers.connect())
 }
@@ -65,7 +65,7 @@ pub(crate) fn accept_encrypted(
     listener: &TcpListener,
     folder: &TempDir,
     server: u16,
-) -> std::io::Result<impl Read + use<>> {
+) -> std::io::Result<impl Read + Write + use<>> {
     let tls = Certificates::load(folder.path(), server).unwrap().accept_server().unwrap();
     let rustls::Connection::Server(tls) = tls else { unreachable!("it accepts as a server") };
     let (mut connection, mut greeting) = (rustls::StreamOwned::new(tls, accept(listener)), [0; 8]);
@@ -99,15 +99,13 @@ fn a_copy_does_not_displace_the_server_at_the_address() {
     let listener = TcpListener::bind(servers.addresses[1]).unwrap();
     let mut answerer = Answerer::accept(&listener);
     answerer.confirm(1);
-    let original = claim(&servers, Some(1), CLUSTER);
+    let original = claim(&servers, 1, CLUSTER);
     wait_until_ready(&servers);
-    // The second copy has an earlier program.
-    let copies = [Some(2), None].map(|id| claim(&servers, id, CLUSTER));
-    for (copy, place) in copies.into_iter().zip(["127.0.0.1:9 ", "127.0.0.1 "]) {
-        answerer.confirm(1);
-        let why = final_refusal(copy);
-        assert!(why.contains(&servers.addresses[1].to_string()) && why.contains(place), "{why}");
-    }
+    let copy = claim(&servers, 2, CLUSTER);
+    answerer.confirm(1);
+    let why = final_refusal(copy);
+    let has_address = why.contains(&servers.addresses[1].to_string());
+    assert!(has_address && why.contains("127.0.0.1:9 "), "{why}");
     assert!(is_open(&original));
 }
 
@@ -116,21 +114,8 @@ fn a_copy_does_not_displace_the_server_at_the_address() {
 fn a_copy_is_not_believed_while_its_original_is_down() {
     let servers = Servers::start(1, 2, None);
     // If the server believed that its cluster is complete, it would end: its folder is empty.
-    for copy in [Some(2), None].map(|id| claim(&servers, id, Membership::Complete(7))) {
-        let why = final_refusal(copy);
-        assert!(why.contains("doesn't confirm that at its address"), "{why}");
-    }
-}
-
-#[test]
-#[ignore = "long"]
-fn a_server_is_believed_after_a_rollback() {
-    let servers = Servers::start(1, 2, None);
-    let listener = servers.occupy(1);
-    Answerer::accept(&listener).confirm(1);
-    let _earlier_program = Answerer::accept(&listener);
-    let _claim = claim(&servers, None, CLUSTER);
-    wait_until_ready(&servers);
+    let why = final_refusal(claim(&servers, 2, Membership::Complete(7)));
+    assert!(why.contains("doesn't confirm that at its address"), "{why}");
 }
 
 #[test]
@@ -138,13 +123,12 @@ fn only_members_get_the_checksum_of_the_password() {
     let servers = Servers::start(1, 2, None);
     let hides_password = |listener: &TcpListener| {
         let mut answerer = Answerer { socket: accept(listener), frames: FrameReader::default() };
-        answerer.next_hello().details.unwrap().hides_password
+        answerer.next_hello().details.hides_password
     };
     let stranger = TcpListener::bind("127.0.0.1:0").unwrap();
     let added = Hello {
         news: Some(News::HasList),
         address: Some(stranger.local_addr().unwrap().to_string()),
-        details: Some(Details::default()),
         ..hello(&servers.addresses, 2, Membership::Complete(7))
     };
     let _claim = send(added, servers.connect());
@@ -159,12 +143,12 @@ fn a_server_is_believed_after_a_power_cut() {
     let listener = TcpListener::bind(servers.addresses[1]).unwrap();
     let mut before = Answerer::accept(&listener);
     before.confirm(1);
-    let _after_the_cut = claim(&servers, Some(2), CLUSTER);
+    let _after_the_cut = claim(&servers, 2, CLUSTER);
     before.next_hello();
     drop(before);
     let mut after = Answerer::accept(&listener);
     after.confirm(2);
     // On a slow machine, the first claim may be over.
-    let _again = claim(&servers, Some(2), CLUSTER);
+    let _again = claim(&servers, 2, CLUSTER);
     wait_until_ready(&servers);
 }

@@ -35,7 +35,7 @@ fn messages_and_answers_wait_for_the_sync() {
     let (node, options, listener) = first_of_two(disk.path());
     let node = std::thread::spawn(|| node.run(|_| Talker::silent(2), Echo::default()));
 
-    let peer = accept(&listener);
+    let peer = accept_and_confirm(&listener);
     assert_eq!(join(&options), "");
     let mut client = connect(options.clients);
     client.write_all(b"a").unwrap();
@@ -58,7 +58,7 @@ fn an_old_copy_is_refused_once_although_the_disk_is_full() {
     let (node, options, listener) = first_of_two(folder.path());
     let node = Running::start(node, |_| Talker::silent(2));
 
-    let peer = accept(&listener);
+    let peer = accept_and_confirm(&listener);
     assert_eq!(join(&options), "");
     let mut client = connect(options.clients);
     // Now the file `cluster` can't be replaced.

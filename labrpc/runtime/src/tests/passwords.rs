@@ -57,7 +57,7 @@ fn a_caller_needs_the_password() {
     let (addresses, folder) = (free_addresses(2), TempDir::new().unwrap());
     let _first = start(&addresses, 0, &folder, channel().0);
     let introduce = |details| {
-        let hello = Hello { details: Some(details), ..hello(&addresses, 1, Membership::None) };
+        let hello = Hello { details, ..hello(&addresses, 1, Membership::None) };
         (hello.servers.clone(), send(hello, connect(addresses[0])))
     };
     let checksum = Details { password: Some(crc32fast::hash(b"right")), ..Details::default() };
@@ -89,7 +89,7 @@ fn a_listener_without_the_password_gets_no_message_and_no_checksum() {
     for password in [None, Some("wrong"), Some("right")] {
         let (mut socket, mut frames) = (accept(&listener), FrameReader::default());
         let hello = Hello::decode(&read(&mut socket, &mut frames).unwrap().1).unwrap();
-        let details = hello.details.unwrap();
+        let details = hello.details;
         assert_eq!(details.password, None);
         socket.write_all(PREAMBLE).unwrap();
         if let Some(password) = password {

@@ -156,7 +156,7 @@ fn messages_wait_for_their_own_batch_and_answers_for_none() {
     let (node, options, listener) = first_of_two(folder.path());
     let (permits, stopper) = (close_gate(folder.path()), node.stopper());
     let node = std::thread::spawn(|| node.run(|_| Reporter::default(), Commands::default()));
-    let (mut peer, mut frames) = (accept(&listener), FrameReader::default());
+    let (mut peer, mut frames) = (accept_and_confirm(&listener), FrameReader::default());
     assert_eq!(join(&options), "");
     let mut client = connect(options.clients);
     let mut command = |byte: u8| {
@@ -194,7 +194,7 @@ fn an_old_copy_is_refused_before_a_long_step() {
     let (end_of_step, long_step) = channel();
     let commands = Commands { long_step: Some(long_step), ..Commands::default() };
     let node = std::thread::spawn(|| node.run(|_| Reporter::default(), commands));
-    let (mut peer, mut frames) = (accept(&listener), FrameReader::default());
+    let (mut peer, mut frames) = (accept_and_confirm(&listener), FrameReader::default());
     let mut to_node = connect(options.listen);
     assert_eq!(say_hello(&hello(&options.servers, 1, Membership::Joined(7)), &mut to_node), "");
     // An answer shows that the process runs.

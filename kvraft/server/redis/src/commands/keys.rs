@@ -57,8 +57,8 @@ pub(crate) const COMMANDS: &[Entry] = &[
     .on_draft(scan_in_script)
     .prepare(prepare_scan_of_type)
     .route(Route::ByLevel(has_type_option)),
-    // Only the client's server knows its cursors, so the leader gets a key in their place. Servers
-    // of version 0.4.0 send this name, and understand no other.
+    // Only the client's server knows its cursors, so the leader gets a key in their place. Other
+    // servers send this name, so it can't change.
     read("scan-type", -4, "type pattern count [after]", scan_type).any_key().route(Route::Internal),
     // The plain forms of the next two take several requests.
     plain_read(

@@ -58,7 +58,7 @@ fn review(servers: &mut [Cluster; 3]) {
 /// Returns the hello that version 0.8.0 sends to the first server.
 fn released_hello(sender: &Cluster, password: Option<&str>) -> Hello {
     let password = password.map(|it| crc32fast::hash(it.as_bytes()));
-    Hello { details: Some(Details { password, ..Details::default() }), ..sender.hello(0) }
+    Hello { details: Details { password, ..Details::default() }, ..sender.hello(0) }
 }
 
 /// Returns a second server that has nothing but this login.

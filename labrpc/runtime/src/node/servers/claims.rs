@@ -18,9 +18,6 @@
 //!
 //! The id belongs to a connection and not to a process, because the copy of a running virtual
 //! machine also has the memory of its original.
-//!
-//! A program up to version 0.4.0 sends no ids. Its hello waits too, until the connection to the
-//! address is open, and is refused if a later program answers there.
 
 use super::Running;
 use crate::clients::Frontend;
@@ -47,9 +44,7 @@ where
 
     /// Tells the sender of a hello which connection to it is this server's.
     pub(super) fn answer_hello(&mut self, number: usize, hello: &Hello) {
-        if hello.details.is_some()
-            && let Some(id) = self.peers.connection_id(hello.from)
-        {
+        if let Some(id) = self.peers.connection_id(hello.from) {
             self.incoming[number].confirm(id);
         }
     }
@@ -60,7 +55,7 @@ where
         self.maybe_review_access();
         for (server, id) in self.peers.take_new_connections() {
             for (_, incoming) in &mut self.incoming {
-                if incoming.sender().is_some_and(|it| it.from == server && it.details.is_some()) {
+                if incoming.sender().is_some_and(|it| it.from == server) {
                     incoming.confirm(id);
                 }
             }
@@ -84,7 +79,7 @@ where
         if let Err(why) = self.check_newest(number, &hello) {
             return Ok(Some(why));
         }
-        if self.peers.has_confirmed(&hello, self.state.clock.now()) {
+        if self.peers.has_confirmed(&hello) {
             self.unread_servers.push(number);
             return self.accept_hello(number, &hello);
         }

@@ -140,8 +140,8 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
     }
 
     /// Returns whether to delay the next snapshot, because parts of the latest one are read. False
-    /// if the log is too long, or if the disk needs the space. A backup and a server of version
-    /// 0.4.0 send no notices, so this is all that they get.
+    /// if the log is too long, or if the disk needs the space. A backup sends no notices, so this
+    /// is all that it gets.
     pub(super) fn is_source(&self, now: Instant, disk: &dyn Persister) -> bool {
         let has_time = |limit| self.own_log_bytes(disk) < MAX_DELAYED_LOG * limit;
         self.parts.asked_at.is_some_and(|at| now < at + SOURCE_TIMEOUT)
