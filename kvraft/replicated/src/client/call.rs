@@ -7,9 +7,9 @@
 //! 1. Group A does an append, and its reply is lost. The slot moves to B.
 //! 2. The client learns of the move. B doesn't know the session, and would append again.
 //!
-//! An attempt loses its pin at a server of version 0.6.0, or if its group is gone. The slot's owner
-//! then refuses the write if an earlier owner may have done it. The pin never returns, because its
-//! group's refusal says nothing about the copies without it.
+//! An attempt loses its pin if its group is gone. The slot's owner then refuses the write if an
+//! earlier owner may have done it. The pin never returns, because its group's refusal says nothing
+//! about the copies without it.
 //!
 //! Most errors speak only for the copy that they answer:
 //!
@@ -21,7 +21,6 @@
 
 use super::error::{Error, ErrorKind};
 use super::protocol::{Attempt, Effect, Needs, Request, Verdict};
-use super::report::Peer;
 use super::route::{Pin, Run, Target, parse_slot};
 use super::topology::Topology;
 use kvraft::rsm::ClientId;
@@ -118,21 +117,20 @@ impl Call {
     }
 
     /// Returns whether a write must wait until the owner of its slot is known.
-    pub(crate) fn lacks_route(&self, peer: Peer, topology: &Topology) -> bool {
+    pub(crate) fn lacks_route(&self, topology: &Topology) -> bool {
         let needs_pin = self.request.effect == Effect::Write && self.open_copies == 0;
-        let can_pin = peer.takes_pins && topology.slot(&self.request).is_some();
+        let can_pin = topology.slot(&self.request).is_some();
         needs_pin && can_pin && topology.pin(&self.request).is_none()
     }
 
     /// Counts a copy for a server. Returns its attempt, if it has a session.
     pub(crate) fn next_copy(
         &mut self,
-        peer: Peer,
         topology: &Topology,
         sessions: &mut Sessions,
     ) -> Option<Attempt> {
         if self.request.effect == Effect::Write && self.open_copies == 0 {
-            let pin = if peer.takes_pins { topology.pin(&self.request) } else { None };
+            let pin = topology.pin(&self.request);
             let session = self.session.get_or_insert_with(|| sessions.take());
             if self.attempt.is_none_or(|it| it.pin != pin) {
                 session.last_number += 1;
@@ -142,26 +140,8 @@ impl Call {
             self.orphaned_at = None;
         }
         self.open_copies = self.open_copies.saturating_add(1);
-        let attempt = self.attempt.as_mut()?;
-        if !peer.takes_pins {
-            attempt.pin = None;
-        }
-        Some(Attempt { pin: attempt.pin.map(|it| topology.resolve(it)), ..*attempt })
-    }
-
-    /// Classifies the error with which a server has answered a copy.
-    pub(crate) fn verdict(&self, text: &str, peer: Peer) -> Verdict {
-        let verdict = Verdict::of(text);
-        if peer.takes_pins || !self.request.is_script {
-            return verdict;
-        }
-        // This server doesn't mark the errors of scripts, so only its own exact words count.
-        let is_exact = ErrorReply::parse(text).is_some_and(|it| it.fits(text));
-        match verdict {
-            Verdict::NotNow | Verdict::NoAnswer | Verdict::Forgotten if is_exact => verdict,
-            Verdict::NoSession => verdict,
-            _ => Verdict::Refused,
-        }
+        let attempt = self.attempt?;
+        Some(Attempt { pin: attempt.pin.map(|it| topology.resolve(it)), ..attempt })
     }
 
     /// Takes an error as the reply to a copy of the present attempt.
@@ -169,14 +149,13 @@ impl Call {
         &mut self,
         verdict: Verdict,
         text: &str,
-        peer: Peer,
         topology: &mut Topology,
         now: Instant,
     ) -> Next {
         let known = ErrorReply::parse(text);
         let is_denied = known.is_some_and(ErrorReply::is_denied);
         let has_other_copies = self.open_copies > 1;
-        if self.has_changed_nothing(verdict, known, peer) {
+        if self.has_changed_nothing(verdict, known) {
             self.open_copies -= 1;
         }
         let error = match verdict {
@@ -207,11 +186,9 @@ impl Call {
     }
 
     /// Returns whether an error proves that its copy has had no effect.
-    fn has_changed_nothing(&self, verdict: Verdict, known: Option<ErrorReply>, peer: Peer) -> bool {
+    fn has_changed_nothing(&self, verdict: Verdict, known: Option<ErrorReply>) -> bool {
         // A script can write, and then fail. Without the mark, its error can have any words.
-        let may_be_scripts =
-            self.request.is_script && (verdict == Verdict::Refused || !peer.takes_pins);
-        if may_be_scripts {
+        if self.request.is_script && verdict == Verdict::Refused {
             return known == Some(ErrorReply::NoScript);
         }
         // `FLUSHALL` can fail between two groups.

@@ -27,9 +27,6 @@ const BUSY_INTERVAL: Duration = Duration::from_millis(250);
 /// The same for all others. That only keeps the membership and the routes current.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// About the time in which all groups hear that a move has ended.
-const MOVE_NOTICE: Duration = Duration::from_millis(100);
-
 /// A client without a clock or a thread. Its driver calls [`advance`](Self::advance) after the
 /// other methods, when the sockets have news, and at the [next wakeup](Self::next_wakeup).
 pub struct Caller {
@@ -41,16 +38,8 @@ pub struct Caller {
     pools: BTreeMap<Target, Pool>,
     /// The pool that has last opened each link. It may have closed it since.
     link_pools: BTreeMap<usize, Target>,
-    /// Writes [without pins](lacks_pins) wait for a report that was requested at this time or
-    /// later. A slot refuses them if their count is from before its move.
-    needs_report_since: Instant,
     /// When the program has last waited for something.
     busy_at: Instant,
-}
-
-/// Returns whether a server has groups, and a version that takes no pins.
-fn lacks_pins(server: &Server) -> bool {
-    server.report().is_some_and(|it| it.store.is_some() && !it.peer.takes_pins)
 }
 
 impl Caller {
@@ -64,7 +53,6 @@ impl Caller {
             scripts: Scripts::default(),
             pools: BTreeMap::new(),
             link_pools: BTreeMap::new(),
-            needs_report_since: now,
             busy_at: now,
         }
     }
@@ -79,9 +67,6 @@ impl Caller {
         on_result: OnResult,
         now: Instant,
     ) {
-        if request.effect.changes_state() && now >= self.busy_at + MOVE_NOTICE {
-            self.needs_report_since = now;
-        }
         let request = self.scripts.expand(&request).unwrap_or(request);
         self.calls.add(tag, Call::new(request, timeout), on_result, &self.topology, now);
     }
@@ -236,16 +221,13 @@ impl Caller {
 
     fn on_error(&mut self, target: Target, link: usize, copy: Sent, text: &str, now: Instant) {
         let Some(call) = self.calls.of_copy(copy) else { return };
-        let peer = self.pools[&target].connections[&link].peer;
-        let mut verdict = call.verdict(text, peer);
-        if verdict == Verdict::Forgotten {
-            self.needs_report_since = now + MOVE_NOTICE;
-            // Only the first copy gets a reply that is too long to remember.
-            if self.pools.values().any(|it| it.has_pending(copy, now)) {
-                verdict = Verdict::NoAnswer;
-            }
+        let mut verdict = Verdict::of(text);
+        // Only the first copy gets a reply that is too long to remember.
+        if verdict == Verdict::Forgotten && self.pools.values().any(|it| it.has_pending(copy, now))
+        {
+            verdict = Verdict::NoAnswer;
         }
-        let next = call.on_error(verdict, text, peer, &mut self.topology, now);
+        let next = call.on_error(verdict, text, &mut self.topology, now);
         if matches!(next, Next::Retry) && verdict != Verdict::WrongPin {
             self.on_unserved(target, link, verdict, text, now);
         }
@@ -302,10 +284,8 @@ impl Caller {
         let limit = self.settings.service.connections_per_group(self.pools.len());
         for (target, pool) in &mut self.pools {
             if let Some(server) = pool.best(&self.servers, now) {
-                let since =
-                    if lacks_pins(server) { self.needs_report_since } else { Instant::ZERO };
                 let mut missing = 0;
-                if server.has_fresh_report(since, now) {
+                if server.has_fresh_report(now) {
                     missing =
                         pool.send(&server.address, limit, &mut self.calls, &self.topology, now);
                 }
@@ -331,7 +311,7 @@ impl Caller {
             if now < pool.busy_at + IDLE_INTERVAL {
                 let best = pool.best(&self.servers, now);
                 for place in self.servers.places(*target) {
-                    let interval = self.interval(&self.servers.all[place], *target, best, now);
+                    let interval = interval(&self.servers.all[place], *target, best, now);
                     intervals[place] = interval.min(intervals[place]);
                 }
             }
@@ -340,26 +320,15 @@ impl Caller {
             server.ask(interval, &self.settings, sockets, now);
         }
     }
+}
 
-    /// Returns how often to ask a server, for the sake of calls that go to `best`.
-    fn interval(
-        &self,
-        server: &Server,
-        target: Target,
-        best: Option<&Server>,
-        now: Instant,
-    ) -> Duration {
-        let is_own = server.belongs_to(target);
-        let since = self.needs_report_since;
-        match best {
-            None if is_own => TICK,
-            Some(best) if lacks_pins(best) => {
-                let is_outdated = since <= now && !server.has_fresh_report(since, now);
-                if is_outdated { Duration::ZERO } else { BUSY_INTERVAL }
-            }
-            Some(best) if best.address == server.address => BUSY_INTERVAL,
-            Some(best) if is_own && (!best.leads(target) || best.is_late(now)) => BUSY_INTERVAL,
-            _ => IDLE_INTERVAL,
-        }
+/// Returns how often to ask a server, for the sake of calls that go to `best`.
+fn interval(server: &Server, target: Target, best: Option<&Server>, now: Instant) -> Duration {
+    let is_own = server.belongs_to(target);
+    match best {
+        None if is_own => TICK,
+        Some(best) if best.address == server.address => BUSY_INTERVAL,
+        Some(best) if is_own && (!best.leads(target) || best.is_late(now)) => BUSY_INTERVAL,
+        _ => IDLE_INTERVAL,
     }
 }

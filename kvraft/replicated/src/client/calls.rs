@@ -274,10 +274,10 @@ impl Calls {
                 self.finish(tag, Err(Error::new(ErrorKind::Busy, TOO_LATE).with_resumption(true)));
             } else if call.target(topology) != target {
                 self.queue(tag, topology);
-            } else if call.lacks_route(to.peer, topology) {
+            } else if call.lacks_route(topology) {
                 self.retry(tag, "its group isn't known", now);
             } else {
-                let attempt = call.next_copy(to.peer, topology, &mut self.sessions);
+                let attempt = call.next_copy(topology, &mut self.sessions);
                 to.send(tag, call, attempt, now);
             }
         }

@@ -9,7 +9,7 @@ use crate::Pending;
 use kvraft_host::resp::Value;
 use std::time::Duration;
 
-/// A client of the store `kvraft`, from its version 0.5.0 on, with or without groups. Each write
+/// A client of the store `kvraft`, from its version 0.8.0 on, with or without groups. Each write
 /// takes effect at most once, and exactly once on success, even if servers fail or slots move.
 ///
 /// ```no_run,standalone_crate

@@ -4,7 +4,7 @@
 use super::call::{Call, silence_limit};
 use super::error::{Error, ErrorKind};
 use super::protocol::{Attempt, Hosted, Settings, Verdict};
-use super::report::{MAX_INFO, Peer, ServerReport};
+use super::report::{MAX_INFO, ServerReport};
 use super::route::Run;
 use kvraft_host::Sockets;
 use kvraft_host::resp::{Decoder, ErrorReply, Invalid, Value, Writer, WriterExt};
@@ -25,8 +25,6 @@ pub(crate) struct Connection {
     /// Its number among the sockets.
     pub link: usize,
     pub address: String,
-    /// Known once the connection is ready.
-    pub peer: Peer,
     /// The copies without a reply, in the order in which they were sent.
     pub sent: VecDeque<Sent>,
     /// When bytes have last passed, or when the wait for a reply has begun.
@@ -40,7 +38,6 @@ pub(crate) struct Connection {
     routes_version: Option<u64>,
     pub service: Hosted,
     stage: Stage,
-    asked_at: Instant,
     decoder: Decoder,
     writer: Writer,
     /// How many bytes the socket hadn't taken at the last look.
@@ -92,7 +89,6 @@ impl Connection {
         Self {
             link: sockets.open(now, address, greeting.output),
             address: address.into(),
-            peer: Peer::default(),
             sent: VecDeque::new(),
             active_at: now,
             is_retired: false,
@@ -101,7 +97,6 @@ impl Connection {
             routes_version: None,
             service: settings.service,
             stage: Stage::Login { replies },
-            asked_at: now,
             decoder: Decoder::default(),
             writer: Writer::default(),
             unsent: 0,
@@ -137,7 +132,6 @@ impl Connection {
     pub(crate) fn ask(&mut self, now: Instant) {
         write_question(&mut self.writer);
         self.stage = Stage::Info;
-        self.asked_at = now;
         self.active_at = now;
     }
 
@@ -196,17 +190,19 @@ impl Connection {
                     Stage::Login { replies: replies - 1 }
                 }
                 (Stage::Login { .. }, _) if self.service != Hosted::Machine => Stage::Capabilities,
-                // Earlier versions refuse `CLIENT CAPA`.
+                // An outdated server refuses `CLIENT CAPA`. Its report leads to a clearer error.
                 (Stage::Login { .. } | Stage::Capabilities, _) => Stage::Info,
                 (Stage::Info, info) => Stage::Session { info },
                 (Stage::Session { info }, session) => {
-                    let report =
-                        ServerReport::parse(&info, &session, self.asked_at).ok_or_else(foreign)?;
-                    self.peer = report.peer;
-                    if self.routes_version.is_none_or(|it| it == report.routes_version) {
+                    let report = ServerReport::parse(&info, &session).ok_or_else(foreign)?;
+                    if self.service != Hosted::Machine && report.routes_version.is_none() {
+                        return Err(outdated());
+                    }
+                    let version = report.routes_version.unwrap_or(0);
+                    if self.routes_version.is_none_or(|it| it == version) {
                         return Ok(Some(Event::Report { report, routes: Vec::new() }));
                     }
-                    self.routes_version = Some(report.routes_version);
+                    self.routes_version = Some(version);
                     self.writer.bulks(&["ROUTES"]);
                     Stage::Routes(report)
                 }
@@ -270,7 +266,13 @@ fn quote(error: &str) -> String {
 }
 
 fn foreign() -> Error {
-    let message = "it doesn't answer as kvraft 0.5.0 or a `Replica` does: check the port";
+    let message = "it doesn't answer as kvraft 0.8.0 or a `Replica` does: check the port";
+    Error::new(ErrorKind::WrongServer, message)
+}
+
+/// Such a server takes no pins, and doesn't mark the errors of scripts.
+fn outdated() -> Error {
+    let message = "it has version 0.6.0 or earlier: upgrade it to 0.8.0 first";
     Error::new(ErrorKind::WrongServer, message)
 }
 

@@ -4,7 +4,6 @@ use super::route::GroupId;
 use kvraft_engine::{MIN_SESSIONS, SessionId};
 use kvraft_host::host_and_port;
 use kvraft_host::resp::Value;
-use labrpc::Instant;
 use raft::Members;
 
 /// The memory for a reply to `INFO`, in bytes. It lists the servers of the plan, which the groups
@@ -20,14 +19,13 @@ const MAX_UNAPPLIED: u64 = MIN_SESSIONS as u64 / 2;
 
 /// The replies to `INFO raft groups` and `SESSION`.
 pub(crate) struct ServerReport {
-    pub asked_at: Instant,
-    pub peer: Peer,
+    pub cluster: u64,
     /// The addresses of its cluster.
     pub members: Vec<String>,
     /// `None` if its cluster is on its own.
     pub store: Option<StoreReport>,
-    /// Changes with the reply to `ROUTES`. It is 0 if there are none.
-    pub routes_version: u64,
+    /// Changes with the reply to `ROUTES`. It is 0 without groups, and `None` for a `Replica`.
+    pub routes_version: Option<u64>,
     pub term: u64,
     pub leads: bool,
     /// How many writes it knows of.
@@ -36,22 +34,13 @@ pub(crate) struct ServerReport {
     pub trouble: Option<&'static str>,
 }
 
-/// The server behind a connection. One address can lead to several, as that of a load balancer.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Peer {
-    pub cluster: u64,
-    pub server: u64,
-    /// Whether it knows `ONCEAT`, and marks the errors of scripts. Version 0.6.0 does neither.
-    pub takes_pins: bool,
-}
-
 /// What a server knows of its store with groups.
 pub(crate) struct StoreReport {
     pub id: u64,
     /// The group of the server.
     pub group: GroupId,
     pub plan_version: u64,
-    /// The servers of all groups. Version 0.5.0 names none.
+    /// The servers of all groups.
     pub servers: Vec<(GroupId, String)>,
     /// Whether database 0 is split over the groups.
     pub is_split: bool,
@@ -97,7 +86,7 @@ impl StoreReport {
 
 impl ServerReport {
     /// Returns `None` if the replies aren't those of a server of this workspace.
-    pub(crate) fn parse(info: &Value, session: &Value, asked_at: Instant) -> Option<Self> {
+    pub(crate) fn parse(info: &Value, session: &Value) -> Option<Self> {
         let lines = info.as_str()?.lines().filter_map(|it| it.split_once(':'));
         let fields = Fields(lines.take(MAX_FIELDS).collect());
         let members = fields.addresses("members").take(Members::MAX_SERVERS);
@@ -116,19 +105,13 @@ impl ServerReport {
         } else {
             None
         };
-        let peer = Peer {
-            cluster: fields.number("cluster_id")?,
-            server: fields.number("server_id")?,
-            takes_pins: fields.text("routes_version").is_some(),
-        };
         Some(Self {
-            asked_at,
-            peer,
+            cluster: fields.number("cluster_id")?,
             members: members.map(|it| it.1.into()).collect(),
             store: StoreReport::parse(&fields),
-            routes_version: count("routes_version"),
+            routes_version: fields.number("routes_version"),
             term: fields.number("term")?,
-            leads: leader == peer.server,
+            leads: leader == fields.number("server_id")?,
             writes: session.map_or(0, |it| it.since),
             trouble,
         })
@@ -137,7 +120,7 @@ impl ServerReport {
     /// Returns whether another server belongs to the same cluster, or to the same store.
     pub(crate) fn vouches_for(&self, other: &Self) -> bool {
         match (&self.store, &other.store) {
-            _ if self.peer.cluster == other.peer.cluster => true,
+            _ if self.cluster == other.cluster => true,
             (Some(own), Some(store)) if own.id == store.id && own.group != store.group => {
                 own.names(store.group, &other.members)
             }

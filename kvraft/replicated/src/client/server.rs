@@ -137,10 +137,8 @@ impl Server {
         is_well && self.was_own && !self.is_outdated && self.answers(now)
     }
 
-    /// Returns whether its report is young, and was requested at `since` or later.
-    pub(crate) fn has_fresh_report(&self, since: Instant, now: Instant) -> bool {
-        let State::Reported { report, at } = &self.state else { return false };
-        now < *at + REPORT_LIFETIME && report.asked_at >= since
+    pub(crate) fn has_fresh_report(&self, now: Instant) -> bool {
+        matches!(self.state, State::Reported { at, .. } if now < at + REPORT_LIFETIME)
     }
 
     /// Returns the kind of its failure, if waiting doesn't help.

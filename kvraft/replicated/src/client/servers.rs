@@ -101,7 +101,7 @@ impl Servers {
                 && (topology.cluster.is_none() || !can_judge && !server.was_own);
             match topology.admit(report) {
                 Ok(()) => {
-                    server.group = topology.group_of(report.peer.cluster);
+                    server.group = topology.group_of(report.cluster);
                     server.was_own = true;
                     server.forget_plan();
                 }
@@ -109,7 +109,7 @@ impl Servers {
                 Err(error) => server.fail(error, sockets, now),
             }
         }
-        self.find_outdated(topology);
+        self.find_outdated();
         topology.cluster.is_some()
     }
 
@@ -125,20 +125,16 @@ impl Servers {
         has_any
     }
 
-    fn find_outdated(&mut self, topology: &Topology) {
+    fn find_outdated(&mut self) {
         let mut terms = BTreeMap::new();
         for report in self.reports().filter(|it| it.trouble.is_none()) {
-            let term = terms.entry(report.peer.cluster).or_insert(0);
+            let term = terms.entry(report.cluster).or_insert(0);
             *term = report.term.max(*term);
         }
         for server in &mut self.all {
             let Some(report) = server.report() else { continue };
-            let has_missed_election = Some(&report.term) < terms.get(&report.peer.cluster);
-            // It would send a write without a route. Its cluster wouldn't take over the session's
-            // count, which may be that of another group, and could later take a copy for new.
-            let has_missed_join =
-                topology.has_groups() && report.store.is_none() && !report.peer.takes_pins;
-            server.is_outdated = has_missed_election || has_missed_join;
+            let has_missed_election = Some(&report.term) < terms.get(&report.cluster);
+            server.is_outdated = has_missed_election;
         }
     }
 
@@ -151,7 +147,7 @@ impl Servers {
         let voters = if self.has_tried_all(now) { answering } else { self.given };
         let votes =
             |report: &ServerReport| candidates().filter(|it| report.vouches_for(it)).count();
-        Some(candidates().find(|it| 2 * votes(it) > voters)?.peer.cluster)
+        Some(candidates().find(|it| 2 * votes(it) > voters)?.cluster)
     }
 
     fn has_tried_all(&self, now: Instant) -> bool {
@@ -254,12 +250,9 @@ impl Servers {
         now: Instant,
     ) -> Option<&Server> {
         let own = || self.candidates(target).filter(move |it| it.belongs_to(target));
-        let takes_pins = |server: &Server| server.report().is_some_and(|it| it.peer.takes_pins);
         let best = self.candidates(target).filter(|it| it.is_usable(now)).min_by_key(|it| {
-            // A detour through a newer server is better than a write without a pin.
-            let loses_pin = target != Target::Any && !takes_pins(it);
             let detours = (!it.belongs_to(target), it.has_left, !it.leads(target));
-            (failed_at.get(&it.address), loses_pin, detours)
+            (failed_at.get(&it.address), detours)
         })?;
         if best.leads(target) {
             return Some(best);
@@ -280,9 +273,8 @@ impl Servers {
             return Some(Error::new(ErrorKind::Denied, self.describe(Target::Any, now)));
         }
         if is_undecided && self.reports().next().is_some() {
-            let describe = |it: &Server| {
-                Some(format!("{} has the id {}", it.address, it.report()?.peer.cluster))
-            };
+            let describe =
+                |it: &Server| Some(format!("{} has the id {}", it.address, it.report()?.cluster));
             let ids: Vec<_> = self.all.iter().filter_map(describe).collect();
             let message = format!(
                 "the addresses belong to different clusters or groups: {}. Name the servers of one",

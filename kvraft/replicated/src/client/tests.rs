@@ -37,15 +37,27 @@ fn a_reply_that_is_too_long_to_remember_comes_from_the_first_server() {
 fn a_write_that_fails_halfway_may_be_done_and_is_not_repeated() {
     for (command, error) in [
         ("EVAL", "-ERR with groups, this script fails"),
-        ("EVAL", "-NOSCRIPT says this script"),
-        ("EVAL", "-UNKNOWN outcome of the payment"),
-        ("EVAL", "-REROUTE 0-9 1 ga"),
+        ("EVAL", "-SCRIPTERROR NOSCRIPT says this script"),
+        ("EVAL", "-SCRIPTERROR UNKNOWN outcome of the payment"),
+        ("EVAL", "-SCRIPTERROR REROUTE 0-9 1 ga"),
         ("GETEX", "-ERR too large. The key has its new TTL"),
     ] {
         let mut test = Test::new([Server { reply: error.into(), ..server(1, 1, "") }]);
         assert!(test.call(command).unwrap_err().may_be_done(), "{error}");
         assert_eq!(test.network.servers[0].calls.len(), 1);
     }
+}
+
+#[test]
+fn an_outdated_server_gets_no_call() {
+    let mut old = server(1, 1, "");
+    old.info = old.info.replace("routes_version:0", "");
+    let mut test = Test::new([old]);
+    let error = test.call("INCR a").unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::WrongServer);
+    let text = error.to_string();
+    assert!(text.contains("s:0") && text.contains("upgrade it to 0.8.0 first"), "{text}");
+    assert!(test.server(0).calls.is_empty());
 }
 
 #[test]
@@ -82,7 +94,10 @@ fn a_new_write_takes_no_count_from_before_a_restart() {
     test.server(0).writes = 199_000;
     test.run_for(2);
     assert_eq!(test.call("INCR b"), DONE);
-    assert_eq!(test.calls_at(0), ["ONCE 200000-S 1 INCR a", "ONCE 200000-S 2 INCR b"]);
+    assert_eq!(
+        test.calls_at(0),
+        ["ONCEAT 1 0 0 200000-S 1 INCR a", "ONCEAT 1 0 0 200000-S 2 INCR b"]
+    );
 }
 
 #[test]
@@ -103,6 +118,6 @@ fn a_command_without_a_session_goes_out_once_although_its_server_is_silent() {
     test.server(0).work = Duration::from_secs(60);
     let failure = test.wait(&outcome).unwrap_err();
     assert!(failure.may_be_done() && !failure.can_resume());
-    assert_eq!(test.calls_at(0), ["ONCE 0-S 1 FLUSHDB", "FLUSHDB"]);
+    assert_eq!(test.calls_at(0), ["ONCEAT 1 0 0 0-S 1 FLUSHDB", "FLUSHDB"]);
     assert!(test.server(1).calls.is_empty());
 }

@@ -60,7 +60,7 @@ impl Topology {
 
     /// Learns from a report. Fails if it is from another cluster.
     pub(crate) fn admit(&mut self, report: &ServerReport) -> Result<(), Error> {
-        let cluster = report.peer.cluster;
+        let cluster = report.cluster;
         let is_first = self.cluster == Some(cluster) && self.may_choose(report);
         if !is_first && self.group_of(cluster).is_none() && !self.is_further_group(report) {
             let message = format!(
@@ -105,7 +105,7 @@ impl Topology {
     fn follow_plan(&mut self, store: &StoreReport) {
         self.store = Some(store.id);
         self.is_split = store.is_split;
-        if store.plan_version <= self.plan_version || store.servers.is_empty() {
+        if store.plan_version <= self.plan_version {
             return;
         }
         self.plan_version = store.plan_version;
@@ -177,6 +177,9 @@ impl Topology {
 
     /// Returns where a request belongs now, if that is known.
     pub(crate) fn pin(&self, request: &Request) -> Option<Pin> {
+        if self.service == Hosted::Machine {
+            return None;
+        }
         if !self.has_groups() {
             return self.cluster.map(Pin::Cluster);
         }

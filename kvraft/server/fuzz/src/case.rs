@@ -99,7 +99,8 @@ pub(crate) struct ClerkOptions {
     /// released, and include scripts that fail.
     pub varies_calls: bool,
     pub reach: Reach,
-    /// The servers that look like version 0.6.0 to clerks.
+    /// Has no effect. Saved cases contain it.
+    #[serde(skip_serializing)]
     pub old_servers: Vec<u16>,
     /// The chance that the reply to a write is lost.
     pub lost_replies: u32,

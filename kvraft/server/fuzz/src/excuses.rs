@@ -66,6 +66,5 @@ excuses! {
     ClerkFullDisk: "a clerk gets OOM: a disk is small, filled or lost, or the log is limited",
     ClerkDuplicate: "a clerk's refused write may be done: messages are repeated",
     ClerkGroupGone: "a clerk can't tell: a reply is lost, and its group is off or out of reach",
-    ClerkOldServer: "a clerk can't tell: a server takes no pins, and slots move",
     ClerkForgotten: "a clerk can't tell: servers remember little, and say so",
 }

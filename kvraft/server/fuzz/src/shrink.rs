@@ -30,7 +30,6 @@ const SIMPLER: &[fn(&mut Case)] = &[
     |it| it.limits.reply_bytes = None,
     |it| it.limits.script_ms = None,
     |it| it.clerks.reach = Reach::All,
-    |it| it.clerks.old_servers.clear(),
     |it| it.clerks.lost_replies = 0,
     |it| it.clerks.repeated_writes = 0,
     |it| it.clerks.repeated_between_groups = 0,

@@ -248,7 +248,7 @@ impl ErrorReply {
     }
 
     /// Returns whether a text has all words of this variant, and not only its first or last ones.
-    pub fn fits(self, text: &str) -> bool {
+    fn fits(self, text: &str) -> bool {
         let template = self.text();
         let Some((start, last)) = template.rsplit_once(PLACEHOLDER) else {
             return text == template;

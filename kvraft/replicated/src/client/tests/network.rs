@@ -25,9 +25,11 @@ pub(crate) struct Server {
     pub reports: usize,
 }
 
-/// Returns a server of version 0.6.0. Server 1 leads. `more` are further lines of `INFO`.
+/// Returns a server without groups. Server 1 leads. `more` are further lines of `INFO`.
 pub(crate) fn server(cluster: u64, id: usize, more: &str) -> Server {
-    let info = format!("cluster_id:{cluster}\nserver_id:{id}\nleader_id:1\nterm:1\n{more}");
+    let info = format!(
+        "cluster_id:{cluster}\nserver_id:{id}\nleader_id:1\nterm:1\n{more}\nroutes_version:0"
+    );
     Server { login: "+OK".into(), info, reply: ":7".into(), ..Server::default() }
 }
 

@@ -25,7 +25,7 @@ fn a_resumed_write_is_the_same_write() {
     assert_eq!(test.resume(1), DONE);
     let calls = &test.network.servers[0].calls;
     assert_eq!(calls.first(), calls.last());
-    assert_eq!(test.calls_at(0)[1], "ONCE 50-S 1 INCR b", "it has a session of its own");
+    assert_eq!(test.calls_at(0)[1], "ONCEAT 1 0 0 50-S 1 INCR b", "it has a session of its own");
     assert_eq!(test.resume(1).unwrap_err().kind(), ErrorKind::Invalid);
 }
 

@@ -1,6 +1,6 @@
 //! Where the copies of a call go while slots move and groups fail.
 
-use super::network::{Test, server, two_groups};
+use super::network::{Test, two_groups};
 use super::{DONE, error};
 use crate::client::ErrorKind;
 use kvraft_host::resp::ErrorReply;
@@ -117,22 +117,6 @@ fn a_write_for_a_group_that_is_gone_loses_only_its_pin() {
     assert_eq!(test.calls_at(1), [AT_A], "the group may only be restarting");
     test.run_for(3);
     assert_eq!(test.calls_at(1), [AT_A, "ONCE 0-S 1 INCR bar"]);
-}
-
-#[test]
-fn a_write_that_an_old_server_has_got_is_never_pinned_again() {
-    let mut test = Test::new(two_groups());
-    test.server(1).info = test.server(1).info.replace("routes_version:1", "");
-    for server in &mut test.network.servers {
-        server.reply = error(ErrorReply::UnknownInGroups);
-    }
-    test.begin("INCR bar");
-    for login in ["+OK", "", "+OK"] {
-        test.server(0).login = login.into();
-        test.run_for(3);
-    }
-    assert_eq!(test.calls_at(1), ["ONCE 0-S 1 INCR bar"]);
-    assert_eq!(test.calls_at(0), [AT_A, "ONCE 0-S 1 INCR bar"]);
 }
 
 #[test]
@@ -261,14 +245,4 @@ fn a_balancer_leads_away_from_a_server_without_a_leader() {
     test.network.has_balancer = true;
     test.server(0).report("leader_id:0");
     assert_eq!(test.call("INCR foo"), DONE);
-}
-
-#[test]
-fn an_old_server_that_has_missed_the_first_join_gets_no_write() {
-    let [mut follower, _] = two_groups();
-    follower.info = follower.info.replace("routes_version:1", "");
-    follower.report("server_id:2");
-    let mut test = Test::new([follower, server(1, 1, "")]);
-    assert_eq!(test.call("INCR bar"), DONE);
-    assert!(test.server(1).calls.is_empty());
 }

@@ -38,7 +38,7 @@ const IMITATIONS: &[&str] = &[
     "SCRIPTERROR twice",
 ];
 
-/// The same, if all servers mark the errors of scripts.
+/// The same, with the exact words of the cluster's errors.
 const EXACT_IMITATIONS: &[&str] = &[
     "UNKNOWN outcome: no majority of the servers answered in time, and the write may still take \
      effect",
@@ -210,7 +210,7 @@ impl Clerk {
             Op::Append
         } else if !case.clerks.varies_calls || self.rng.chance(1, 2) {
             Op::Script
-        } else if case.clerks.old_servers.is_empty() && self.rng.chance(1, 2) {
+        } else if self.rng.chance(1, 2) {
             Op::FailingScript(self.pick(EXACT_IMITATIONS))
         } else {
             Op::FailingScript(self.pick(IMITATIONS))

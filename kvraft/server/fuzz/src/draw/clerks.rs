@@ -26,13 +26,6 @@ pub(crate) fn draw(rng: &mut Rng, seed: u64) -> Case {
         repeated_writes: pick(rng, &[0, 300]),
         repeated_between_groups: pick(rng, &[0, 0, 100]),
     };
-    if rng.chance(1, 8) {
-        for server in 0..case.groups * case.servers {
-            if rng.chance(2, 3) {
-                case.clerks.old_servers.push(server);
-            }
-        }
-    }
     if rng.chance(1, 3) {
         case.network.duplicate = Chance::of(1, 10);
         for (_, fault) in &mut case.faults.0 {

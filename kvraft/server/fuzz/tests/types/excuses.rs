@@ -248,10 +248,6 @@ fn row(excuse: Excuse) -> Row {
                     .with("fault_phase_ms", 2_000.into())
                     .with("clerk_timeouts_ms", json!([100_000]))
             }),
-        Excuse::ClerkOldServer => clerk_says("forgotten")
-            .moving()
-            .with("clerks", json!({"old_servers": [0, 1]}))
-            .unless(|it| it.plant(json!({"clerk_reply": FORGOTTEN}))),
         Excuse::ClerkForgotten => {
             clerk_gets(FORGOTTEN).limit("reply_bytes", 400).unless(|it| it.limit("sessions", 4))
         }

@@ -133,11 +133,8 @@ fn reason_to_forget(copies: &Copies, case: &Case, wires: &Wires) -> Option<Excus
     let may_repeat = has_lost_reply || case.may_time_out() || case.repeats_between_servers();
     let limits = case.limits;
     let may_forget = limits.sessions.is_some() || limits.reply_bytes.is_some() && may_repeat;
-    let may_have_moved = copies.has_met_old_server && !case.changes.is_empty();
     if has_lost_reply && copies.group.is_some_and(is_gone) {
         Some(Excuse::ClerkGroupGone)
-    } else if may_have_moved && (has_lost_reply || copies.is_forgotten) {
-        Some(Excuse::ClerkOldServer)
     } else if copies.is_forgotten && may_forget {
         Some(Excuse::ClerkForgotten)
     } else {

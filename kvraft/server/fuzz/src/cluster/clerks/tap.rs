@@ -27,7 +27,6 @@ pub(crate) type WriteId = (String, String);
 pub(crate) struct Copies {
     /// The group of the latest pin.
     pub group: Option<u16>,
-    pub has_met_old_server: bool,
     /// Whether the latest reply to a pinned copy was `NOTSENT`.
     pub was_unreachable: bool,
     /// How many copies have no reply that tells whether they were done.
@@ -133,14 +132,11 @@ impl Tap {
         }
     }
 
-    pub(crate) fn send_for_clerk(&mut self, now: SimTime, mut packet: Packet, wires: &mut Wires) {
+    pub(crate) fn send_for_clerk(&mut self, now: SimTime, packet: Packet, wires: &mut Wires) {
         let stream = packet.stream;
         // A clerk that closes a connection ignores the reply.
         self.replies.remove(&stream);
-        if let Content::Data(bytes) = &mut packet.content {
-            if self.is_old(stream) {
-                hide(bytes, "script-errors");
-            }
+        if let Content::Data(bytes) = &packet.content {
             self.on_request(now, stream, bytes, wires);
         } else if let Some(copy) = self.unanswered.remove(&stream)
             && wires.has_faults
@@ -164,9 +160,6 @@ impl Tap {
         let stream = packet.stream;
         match (&mut packet.content, stream.opener) {
             (Content::Data(bytes), Host::Clerk(_)) => {
-                if self.is_old(stream) {
-                    hide(bytes, "routes_version");
-                }
                 if let Some(Planted::ClerkReply(line)) = &self.planted
                     && self.unanswered.contains_key(&stream)
                     && bytes.starts_with(b":")
@@ -181,17 +174,13 @@ impl Tap {
             }
             (Content::Data(bytes), Host::Server(_)) if !packet.is_reply && wires.has_faults => {
                 let chance = self.options.repeated_between_groups;
-                if chance > 0 && find(bytes, link::COMMAND).is_none() {
+                if chance > 0 && !contains(bytes, link::COMMAND) {
                     self.maybe_repeat(now, stream, bytes, chance);
                 }
             }
             _ => {}
         }
         wires.send(now, packet);
-    }
-
-    fn is_old(&self, stream: Stream) -> bool {
-        self.options.old_servers.contains(&(stream.server.index() as u16))
     }
 
     fn maybe_repeat(&mut self, now: SimTime, stream: Stream, bytes: &[u8], chance: u32) {
@@ -212,9 +201,7 @@ impl Tap {
         };
         let (["APPEND", key, word] | ["EVAL", _, _, key, word, ..]) = *command else { return };
         let id = (key.to_owned(), word.to_owned());
-        let is_old = self.is_old(stream);
         let copies = self.writes.entry(id.clone()).or_default();
-        copies.has_met_old_server |= is_old;
         copies.in_doubt += 1;
         let head = words[..=words.len() - command.len()].join(" ");
         let _ = write!(copies.log, "\n  {now} to {}: {head}", stream.server);
@@ -287,13 +274,6 @@ fn first_command(mut bytes: &[u8]) -> Vec<String> {
     words.into_iter().map(text).collect()
 }
 
-fn find(bytes: &[u8], word: &str) -> Option<usize> {
-    bytes.windows(word.len()).position(|it| it == word.as_bytes())
-}
-
-/// Changes a word so that its receiver ignores it.
-fn hide(bytes: &mut [u8], word: &str) {
-    if let Some(place) = find(bytes, word) {
-        bytes[place] = b'_';
-    }
+fn contains(bytes: &[u8], word: &str) -> bool {
+    bytes.windows(word.len()).any(|it| it == word.as_bytes())
 }
