@@ -38,6 +38,28 @@ pub(crate) fn parse_info(text: &[u8]) -> Info {
     fields.map(|(key, value)| (key.to_string(), value.to_string())).collect()
 }
 
+/// Refuses a server before version 0.8.0. Commands rely on lines of `INFO` that it lacks.
+pub(crate) fn check_version(info: &Info) -> Result<(), Failure> {
+    let Some(version) = info.get("kvraft_version") else { return Ok(()) };
+    let mut numbers = version.split('.').map(str::parse::<u32>);
+    match (numbers.next(), numbers.next()) {
+        (Some(Ok(0)), Some(Ok(..8))) => Err(Failure::Outdated(format!(
+            "it has version {version}, which this program can't manage: upgrade it to 0.8.0 first"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// Fails if one of the servers is [outdated](check_version).
+pub(crate) fn check_versions(states: &[State]) -> Result<(), String> {
+    for (server, state) in states {
+        if let Err(Failure::Outdated(why)) = state {
+            return Err(format!("{server}: {why}"));
+        }
+    }
+    Ok(())
+}
+
 /// Returns whether a server says that its store has groups.
 pub(crate) fn has_groups(info: &Info) -> bool {
     info.contains_key("plan_version")
@@ -125,7 +147,9 @@ impl Client {
 
     pub(crate) fn info(&mut self) -> Result<Info, Failure> {
         let text = self.command(&["INFO"]).map_err(Failure::of)?.unwrap_or_default();
-        Ok(parse_info(&text))
+        let info = parse_info(&text);
+        check_version(&info)?;
+        Ok(info)
     }
 
     /// Checks that a client of this server can read in all slots. In a split database, `DBSIZE`
@@ -209,6 +233,8 @@ pub enum Failure {
         text: String,
         cause: String,
     },
+    /// The server has a version before 0.8.0.
+    Outdated(String),
     Removed,
 }
 
@@ -237,7 +263,10 @@ impl Failure {
 
     pub fn text(&self) -> &str {
         match self {
-            Self::Silence(text) | Self::Refusal(text) | Self::Denied { text, .. } => text,
+            Self::Silence(text)
+            | Self::Refusal(text)
+            | Self::Outdated(text)
+            | Self::Denied { text, .. } => text,
             Self::Removed => REMOVED,
         }
     }
@@ -315,6 +344,20 @@ mod tests {
                 .err()
                 .unwrap()
         })
+    }
+
+    #[test]
+    fn a_server_before_0_8_0_is_refused_with_its_name_and_version() {
+        let check = |version: &str| {
+            let info = parse_info(format!("kvraft_version:{version}").as_bytes());
+            check_versions(&[("db1:7001".into(), check_version(&info).map(|()| info))])
+        };
+        let why = check("0.7.0").unwrap_err();
+        assert!(why.starts_with("db1:7001: it has version 0.7.0"), "{why}");
+        assert!(why.ends_with("upgrade it to 0.8.0 first"), "{why}");
+        for version in ["0.8.0", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION")] {
+            assert_eq!(check(version), Ok(()));
+        }
     }
 
     #[test]

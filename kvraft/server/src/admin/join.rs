@@ -1,11 +1,10 @@
 //! Adds a group. The first join also decides for good whether database 0 is split.
 
-use super::client::{HAS_LOST_GROUP, Info, has_groups, is_wiped_group, number};
+use super::client::{HAS_LOST_GROUP, Info, check_versions, has_groups, is_wiped_group};
 use super::links::{Admin, finish, survey};
 use super::losses::Losses;
 use super::operator::Operator;
 use kvraft_store::group::{GroupId, Layout, Plan};
-use kvraft_store::internal::large;
 use kvraft_store::sharding::Survey;
 use kvraft_store::sharding::admin::{Error, ErrorKind};
 
@@ -139,24 +138,13 @@ pub(crate) fn choose_layout(
     if let Some(message) = conflict {
         return Err(Error::new(ErrorKind::Invalid, message));
     }
-    let states = operator.states(servers);
-    let is_outdated = |info: &Info| number(info, "program_level") < Some(large::LEVEL.into());
-    let outdated = states.iter().find(|it| it.1.as_ref().is_ok_and(is_outdated));
+    check_versions(&operator.states(servers))?;
     let layout = match known {
         Some(layout) => layout,
         None if options.database_0 != Some(Database0::Split) => Layout::Whole,
-        None if outdated.is_none() && has_databases(store, operator)? => Layout::Split,
+        None if has_databases(store, operator)? => Layout::Split,
         None => Layout::Strings,
     };
-    if layout != Layout::Strings
-        && let Some((server, _)) = outdated
-    {
-        return Err(format!(
-            "{server} has a version before 0.5.0, which can't keep whole databases in a group. \
-             Upgrade it first"
-        )
-        .into());
-    }
     admin.layout = layout;
     if known.is_none() || options.has_independent_databases {
         admin.has_independent_databases = Some(options.has_independent_databases);

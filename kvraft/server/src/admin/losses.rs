@@ -1,6 +1,6 @@
 //! Finds out what the clients of two clusters would lose by a join. There is no way back from it.
 
-use super::client::{Info, number};
+use super::client::{Info, check_versions, number};
 use super::operator::Operator;
 use kvraft_store::internal::calls;
 use kvraft_store::sharding::Survey;
@@ -59,6 +59,7 @@ impl Losses {
             return Ok(infos);
         }
         let states = operator.states(&cluster.servers);
+        check_versions(&states)?;
         if states.iter().all(|(_, info)| info.is_err()) {
             let servers = cluster.servers.join(",");
             let why = format!("{servers} didn't say in time what clients have sent");
@@ -78,7 +79,8 @@ impl Losses {
 
 fn losses_by_split(infos: &[Info]) -> Vec<String> {
     let mut losses = Vec::new();
-    if infos.iter().any(has_waiting_clients) {
+    // The commands of these clients may be old.
+    if infos.iter().any(|it| number(it, "single_group_clients") > Some(0)) {
         losses.push("clients of database 0 are subscribed or blocked right now".into());
     }
     if let Some(RecentUse { count, seconds_ago, latest }) =
@@ -90,12 +92,6 @@ fn losses_by_split(infos: &[Info]) -> Vec<String> {
              last one was {}, {seconds_ago} s ago",
             name.to_ascii_uppercase()
         ));
-    }
-    if infos.iter().any(has_uncounted_use) {
-        losses.push(
-            "clients have used collections, Lua or pub/sub, and a server's version can't tell when"
-                .into(),
-        );
     }
     if let Some(RecentUse { count, seconds_ago, .. }) =
         recent_use(infos, "cross_slot_commands", "cross_slot")
@@ -137,42 +133,4 @@ fn recent_use<'a>(infos: &'a [Info], counter: &str, kind: &str) -> Option<Recent
         }
     }
     found
-}
-
-/// Returns whether a server of version 0.4.0 has run commands that groups lack. That version
-/// doesn't count them, but its leader counts how often it has run any.
-fn has_uncounted_use(info: &Info) -> bool {
-    !info.contains_key("single_group_commands") && is_positive(info, "rounds")
-}
-
-/// Returns whether a server has subscribers or blocked clients in database 0. Their commands may be
-/// old.
-fn has_waiting_clients(info: &Info) -> bool {
-    if info.contains_key("single_group_clients") {
-        return is_positive(info, "single_group_clients");
-    }
-    // Version 0.4.0 has no other database.
-    let gauges = ["blocked_clients", "pubsub_channels", "pubsubshard_channels", "pubsub_patterns"];
-    gauges.iter().any(|name| is_positive(info, name))
-}
-
-fn is_positive(info: &Info, metric: &str) -> bool {
-    number(info, metric).is_some_and(|count| count > 0)
-}
-
-#[test]
-fn an_old_server_that_has_run_scripts_keeps_a_join_from_passing() {
-    let has_use = |text: &str| has_uncounted_use(&super::client::parse_info(text.as_bytes()));
-    assert!(has_use("rounds:1\npubsub_channels:0"));
-    assert!(!has_use("rounds:0\npubsub_channels:0"));
-    assert!(!has_use("rounds:1\nsingle_group_commands:0"));
-}
-
-#[test]
-fn a_waiting_client_keeps_a_join_from_passing_in_any_version() {
-    let has_clients = |text: &str| has_waiting_clients(&super::client::parse_info(text.as_bytes()));
-    assert!(has_clients("rounds:0\npubsub_channels:2"));
-    assert!(has_clients("single_group_commands:1\nblocked_clients:1"));
-    assert!(!has_clients("single_group_clients:0\nblocked_clients:1"));
-    assert!(!has_clients("blocked_clients:0\npubsub_channels:0"));
 }

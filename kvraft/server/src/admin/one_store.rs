@@ -1,7 +1,7 @@
 //! Checks that a list of addresses leads to one store. An address of a removed server may have
 //! passed to another cluster, which takes the same login.
 
-use super::client::{DEFAULT_SERVERS, Info, has_groups};
+use super::client::{DEFAULT_SERVERS, Info, check_versions, has_groups};
 use super::operator::Operator;
 use kvraft_host::operator::MembershipClient;
 use kvraft_host::operator::foreign_cluster::check_known;
@@ -13,6 +13,7 @@ pub(crate) fn check(operator: &Operator, named: &[String]) -> Result<(), String>
         return Ok(());
     }
     let states = operator.states(named);
+    check_versions(&states)?;
     compare(operator, named, states.iter().filter_map(|it| Some((&it.0, it.1.as_ref().ok()?))))
 }
 
@@ -22,7 +23,7 @@ pub(crate) fn compare<'a>(
     named: &[String],
     answers: impl Iterator<Item = (&'a String, &'a Info)>,
 ) -> Result<(), String> {
-    // Version 0.4.0 shows no id.
+    // Another program, such as Redis, shows no id.
     let answers: Vec<_> = answers.filter(|it| it.1.contains_key("cluster_id")).collect();
     // A server that lags may know no groups yet, so the best informed speaks for its cluster.
     let speaker = |info: &'a Info| {
@@ -39,10 +40,6 @@ pub(crate) fn compare<'a>(
                 members(info).join(",")
             ));
         }
-    }
-    // Version 0.5.0 doesn't show the addresses of other groups.
-    if has_groups(speaker(first)) && !speaker(first).contains_key("group_servers") {
-        return Ok(());
     }
     let answering: Vec<_> = answers.iter().map(|it| it.0.clone()).collect();
     let mut known = [members(first), addresses(speaker(first), "group_servers")].concat();
@@ -63,14 +60,8 @@ pub(crate) fn is_same_cluster(one: &Info, other: &Info) -> bool {
 }
 
 fn is_same_store(one: &Info, other: &Info) -> bool {
-    if is_same_cluster(one, other) {
-        return true;
-    }
-    if let Some((one, other)) = one.get("store_id").zip(other.get("store_id")) {
-        return one == other;
-    }
-    // Version 0.5.0 doesn't show its store.
-    has_groups(one) && has_groups(other) && one.get("group") != other.get("group")
+    is_same_cluster(one, other)
+        || one.get("store_id").is_some_and(|id| Some(id) == other.get("store_id"))
 }
 
 /// Returns the addresses in a list of `name=address`.
@@ -81,19 +72,4 @@ fn addresses(info: &Info, field: &str) -> Vec<String> {
 
 pub(crate) fn members(info: &Info) -> Vec<String> {
     addresses(info, "members")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn two_groups_without_a_store_id_may_be_one_store() {
-        let group = |cluster: &str, number: &str| -> Info {
-            let fields = [("cluster_id", cluster), ("group", number), ("plan_version", "2")];
-            fields.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
-        };
-        assert!(is_same_store(&group("7", "1"), &group("8", "2")));
-        assert!(!is_same_store(&group("7", "1"), &group("8", "1")));
-    }
 }

@@ -178,7 +178,7 @@ fn show_size(file: &Path) -> Result<(), String> {
 }
 
 /// Tells the servers of the backup, for their metric `backup_age_seconds`. A server may fail to
-/// hear it: the alert needs only one server, and versions up to 0.4.0 don't know the command.
+/// hear it: the alert needs only one server.
 fn report_success(servers: &[SavedServer], access: &Access) -> Result<(), String> {
     let addresses = servers.iter().map(|it| it.0.clone()).collect();
     Servers::new(addresses, access.clone()).each(|answer| {
@@ -274,11 +274,9 @@ fn save_groups(file: &mut File, known: &[String], backup: &Backup) -> Result<Sav
     Ok(saved)
 }
 
-/// A restored group keeps its id, but its store gets a new one. Earlier versions don't show both.
+/// A restored group keeps its id, but its store gets a new one.
 fn is_of_group(info: &Info, store: u64, group: GroupId) -> bool {
-    has_groups(info)
-        && info.get("group_id").is_none_or(|it| *it == group.to_string())
-        && number(info, "store_id").is_none_or(|it| it == store)
+    info.get("group_id") == Some(&group.to_string()) && number(info, "store_id") == Some(store)
 }
 
 /// Appends the state of one cluster to a file. If it is a group, the state must have this version

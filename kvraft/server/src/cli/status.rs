@@ -342,10 +342,9 @@ fn check_answered(states: &[State]) -> Result<(), &'static str> {
         Ok(())
     } else if states.iter().any(|it| matches!(it.1, Err(Failure::Removed))) {
         Err("no server has shown its state. Name one that hasn't been removed")
-    } else if states
-        .iter()
-        .any(|it| matches!(it.1, Err(Failure::Refusal(_) | Failure::Denied { .. })))
-    {
+    } else if states.iter().any(|it| {
+        matches!(it.1, Err(Failure::Refusal(_) | Failure::Outdated(_) | Failure::Denied { .. }))
+    }) {
         Err("no server has shown its state, but one seems to run: see the reason at its address")
     } else {
         Err("no server has shown its state. Start a cluster with 'kvraft', or name its \

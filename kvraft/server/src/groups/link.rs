@@ -109,9 +109,7 @@ pub fn explain(answer: &str) -> String {
             "its password differs: all groups need the same one".into()
         }
         Some(error) if error.is_denied() => ClientError::NeedsAdmin.to_string(),
-        Some(error) if error.is_unknown_command() => {
-            "its program knows no groups: update it to version 0.3.0 or later".into()
-        }
+        Some(error) if error.is_unknown_command() => "its program knows no groups".into(),
         _ => format!("{:.200}", answer.trim_start_matches('-').escape_debug().to_string()),
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A backup names no store, and to measure its databases would need as much memory as a server.
 
-use crate::cli::client::{Info, keys_by_database, members, part};
+use crate::cli::client::{Info, keys_by_database, part};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -35,9 +35,7 @@ impl Entry {
         let mut entry = Self::default();
         for info in groups {
             entry.ids.extend(info.get("store_id").cloned());
-            // Version 0.4.0 shows no id.
-            let cluster = info.get("cluster_id").cloned();
-            entry.ids.insert(cluster.unwrap_or_else(|| members(info).join(",")));
+            entry.ids.extend(info.get("cluster_id").cloned());
             for (number, keys) in keys_by_database(info) {
                 let bytes = part(info, &format!("database{number}"), "bytes").unwrap_or(0);
                 for (unit, size) in [("keys", keys), ("bytes", bytes)] {

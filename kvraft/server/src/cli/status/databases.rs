@@ -20,7 +20,6 @@ pub(crate) struct Database {
     /// The other group in which the plan wants it.
     #[serde(skip_serializing_if = "Option::is_none")]
     moves_to: Option<u32>,
-    /// Servers of version 0.5.0 don't tell it.
     bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     limit: Option<Limit>,

@@ -51,11 +51,9 @@ fn warn_of_database(database: u8, leader: &Info, servers: &[&Info]) -> bool {
     let Some(limit) = part(leader, &field, "limit") else { return false };
     let bytes = part(leader, &field, "bytes").unwrap_or(0);
     let refusals: u64 = servers.iter().filter_map(|it| part(it, &field, "refusals")).sum();
-    let has_policy = |name| leader[&field].contains(name);
-    let has_ttls = part(leader, &format!("db{database}"), "expires") > Some(0);
-    let can_evict = has_policy("allkeys-lru") || has_policy("volatile-lru") && has_ttls;
-    // Servers up to version 0.7.0 don't tell how much has a TTL.
-    let evictable = part(leader, &field, "evictable").unwrap_or(if can_evict { bytes } else { 0 });
+    // Servers show `evictable` only for the policy `volatile-lru`.
+    let evicts_all = leader[&field].contains("allkeys-lru");
+    let evictable = if evicts_all { bytes } else { part(leader, &field, "evictable").unwrap_or(0) };
     let is_near = bytes.saturating_sub(evictable) >= limit - limit / 10;
     let state = match (is_near, refusals) {
         (false, 0) => return false,

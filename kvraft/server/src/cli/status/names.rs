@@ -14,7 +14,6 @@ const LOOKUP_LIMIT: Duration = Duration::from_secs(1);
 pub(crate) const STRANGER: &str = "it belongs to another cluster";
 
 /// Returns the id of the cluster that has most of the addresses, or else that of the first server.
-/// Version 0.4.0 shows no id.
 pub(crate) fn main_cluster(states: &[State]) -> Option<u64> {
     let addresses_of = |cluster: u64| {
         let own = || infos(states).filter(|it| number(it, "cluster_id") == Some(cluster));

@@ -57,7 +57,7 @@ impl Roster {
         Self::parse(listing.max_by_key(|it| number(it, "commit_index"))?)
     }
 
-    /// Returns `None` if the server lists no members. Version 0.4.0 does so only after a change.
+    /// Returns `None` if the server lists no members.
     pub(crate) fn parse(info: &Info) -> Option<Self> {
         let mut members = Vec::new();
         for member in items(info, "members", ',') {
@@ -91,7 +91,7 @@ impl Roster {
             _ if self.has_address(server) => false,
             Err(Failure::Removed) => true,
             Err(Failure::Silence(_)) => is_certain,
-            Err(Failure::Refusal(_) | Failure::Denied { .. }) => false,
+            Err(Failure::Refusal(_) | Failure::Outdated(_) | Failure::Denied { .. }) => false,
             // It may not have learned of its removal.
             Ok(info) => {
                 is_certain && self.members.iter().all(|it| number(info, "server_id") != Some(it.id))

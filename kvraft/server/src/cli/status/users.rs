@@ -6,7 +6,7 @@ use crate::access::Access;
 use crate::cli::client::{Servers, number, parse_info};
 use std::collections::BTreeMap;
 
-/// Returns a sentence for each problem. Versions up to 0.5.0 show nothing of their users.
+/// Returns a sentence for each problem.
 pub(crate) fn problems(clusters: &[Cluster], access: &Access) -> Result<Vec<String>, String> {
     let (mut problems, mut checksums) = (Vec::new(), Vec::new());
     for (server, info) in clusters.iter().flat_map(|it| &it.states) {

@@ -7,12 +7,11 @@ use super::address::Address;
 use super::target::{RECEIPT_BYTES, Target, max_value};
 use super::wire::{command, exchange};
 use crate::access::Access;
-use crate::cli::admin::{self, Admin, finish};
+use crate::cli::admin;
 use crate::cli::client::{Info, has_groups, is_same_cluster, members, number, part, role};
 use kvraft_engine::slots::{BySlot, slot_of_database};
 use kvraft_store::MAX_VALUE;
 use std::collections::BTreeMap;
-use std::slice;
 use std::time::Duration;
 
 /// A server that takes longer counts as down.
@@ -28,7 +27,7 @@ struct Server {
 }
 
 impl Server {
-    fn ask(address: &str, access: &Access, admin: &mut Admin) -> Option<Self> {
+    fn ask(address: &str, access: &Access) -> Option<Self> {
         let password = access.password().ok()?;
         let server = Address::of_cluster(address, access.certificates.as_deref(), password);
         let asks = [command!["INFO"], command!["CONFIG", "GET", "proto-max-bulk-len"]];
@@ -38,15 +37,8 @@ impl Server {
             return None;
         }
         let address = server.server;
-        let mut free_disk = number(&info, "disk_free_bytes");
-        if number(&info, "disk_has_room") == Some(0) {
-            free_disk = Some(0);
-        } else if free_disk.is_none() {
-            // Versions up to 0.6.0 tell it only to an admin.
-            let sizes =
-                kvraft_store::sharding::internal::sizes(admin, slice::from_ref(&address), None);
-            free_disk = finish(sizes).map(|it| it.free_bytes);
-        }
+        let is_full = number(&info, "disk_has_room") == Some(0);
+        let free_disk = if is_full { Some(0) } else { number(&info, "disk_free_bytes") };
         Some(Self { address, info, max_value: max_value(&replies[1]), free_disk })
     }
 }
@@ -118,7 +110,7 @@ impl Group {
         self.servers.iter().filter_map(|it| it.max_value).min().unwrap_or(usize::MAX)
     }
 
-    /// Returns how much it has of a database. Version 0.5.0 doesn't tell.
+    /// Returns how much it has of a database.
     pub(crate) fn size_of(&self, database: u32) -> Option<u64> {
         part(self.latest()?, &format!("database{database}"), "bytes")
     }
@@ -175,7 +167,6 @@ impl Capacity {
 
     /// Asks all servers of the target's store. With groups, that needs an admin.
     pub(crate) fn ask(target: &Target, access: &Access) -> Result<Self, String> {
-        let mut admin = admin::connect(access)?;
         let named = target.link.addresses();
         if !has_groups(&target.info) {
             // The members' own addresses may be out of reach, as behind a tunnel.
@@ -183,7 +174,7 @@ impl Capacity {
             addresses.retain(|it| !named.contains(it));
             let mut by_id = BTreeMap::new();
             for address in named.iter().chain(&addresses) {
-                if let Some(server) = Server::ask(address, access, &mut admin)
+                if let Some(server) = Server::ask(address, access)
                     && is_same_cluster(&server.info, &target.info)
                 {
                     by_id.entry(number(&server.info, "server_id")).or_insert(server);
@@ -191,10 +182,10 @@ impl Capacity {
             }
             return Ok(Self::of_cluster(by_id.into_values().collect()));
         }
-        let plan = admin::overview(&mut admin, &named)?.plan;
+        let plan = admin::overview(&mut admin::connect(access)?, &named)?.plan;
         let mut groups = BTreeMap::new();
         for group in plan.living() {
-            let servers = group.servers.iter().filter_map(|it| Server::ask(it, access, &mut admin));
+            let servers = group.servers.iter().filter_map(|it| Server::ask(it, access));
             let name = format!("group {}", group.number);
             groups.insert(group.number, Group { name, servers: servers.collect() });
         }

@@ -18,7 +18,7 @@ use super::report::{DELETED_ENTRY, TransferReport};
 use super::tally::{Tally, adds_rows};
 use super::warnings::has_all_slots;
 use super::wire::{Command, Reply, command, size};
-use crate::cli::client::{Info, has_groups, keys_by_database, number};
+use crate::cli::client::{Info, check_version, has_groups, keys_by_database, number};
 use kvraft_host::resp::ErrorReply;
 use kvraft_store::{DATABASES, MAX_KEY, MAX_VALUE};
 use std::collections::{BTreeMap, BTreeSet};
@@ -467,7 +467,9 @@ fn mode(info: &Info) -> Option<&str> {
 /// Checks that the target is what the command writes to.
 fn check_kind(link: &mut Link, info: &Info) -> Result<(), String> {
     let why = match (link.direction, info.contains_key("leader_id"), mode(info)) {
-        (Direction::Import, true, _) => return Ok(()),
+        (Direction::Import, true, _) => {
+            return check_version(info).map_err(|why| format!("{}: {why}", link.server()));
+        }
         (Direction::Import, false, _) => {
             return Err(format!("--cluster: {} isn't a kvraft server", link.server()));
         }

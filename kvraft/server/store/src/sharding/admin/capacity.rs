@@ -43,7 +43,6 @@ impl From<&SlotSize> for RangeSize {
 
 impl<T: Transport> Admin<T> {
     /// Returns the sizes of a group with those of its slots, from the first server that tells them.
-    /// Version 0.3.0 doesn't.
     pub(crate) async fn sizes_with_slots(
         &mut self,
         servers: &[String],
