@@ -9,7 +9,6 @@ use kvraft_host::health::Health;
 use kvraft_host::metrics::{Metric, Metrics, Section};
 use kvraft_host::{Links, Sockets};
 use kvraft_redis::{Connection, Driver, Shared};
-use kvraft_store::sharding::internal::MemberExt;
 use kvraft_store::{Command, Response, Store};
 use labrpc::Instant;
 use runtime::Output;

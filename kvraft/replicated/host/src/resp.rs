@@ -28,7 +28,7 @@ pub use parser::{
     is_between_commands, parse_integer,
 };
 pub use value::Value;
-pub use writer::{Writer, WriterExt};
+pub use writer::Writer;
 
 /// The error for an unknown or misplaced option.
 pub const SYNTAX_ERROR: &str = "ERR syntax error";

@@ -7,7 +7,7 @@ use super::protocol::{Attempt, Hosted, Settings, Verdict};
 use super::report::{MAX_INFO, ServerReport};
 use super::route::Run;
 use kvraft_host::Sockets;
-use kvraft_host::resp::{Decoder, ErrorReply, Invalid, Value, Writer, WriterExt};
+use kvraft_host::resp::{Decoder, ErrorReply, Invalid, Value, Writer};
 use labrpc::Instant;
 use runtime::internal::TlsMismatch;
 use std::collections::VecDeque;

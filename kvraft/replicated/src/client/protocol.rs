@@ -15,7 +15,7 @@ use super::route::Pin;
 use kvraft_engine::SessionId;
 use kvraft_engine::slots::{Slot, slot_of};
 use kvraft_host::inbox::MIN_BYTES;
-use kvraft_host::resp::{ErrorReply, Writer, WriterExt, parse_integer};
+use kvraft_host::resp::{ErrorReply, Writer, parse_integer};
 use std::time::Duration;
 
 /// The user name with which clients log in at the servers of a machine.

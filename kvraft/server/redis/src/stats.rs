@@ -1,7 +1,7 @@
 //! What a server counts for `INFO` and `SLOWLOG`.
 
 use kvraft_host::metrics::{Metric, redis};
-use kvraft_host::resp::{Writer, WriterExt};
+use kvraft_host::resp::Writer;
 use kvraft_store::{Command, Response};
 use labgob::Bytes;
 use std::array;

@@ -2,7 +2,7 @@
 
 use super::link::{self, Frames, MAX_LONG_FRAME, write_frame};
 use super::user_requests::UserRequests;
-use kvraft_host::resp::{Writer, WriterExt};
+use kvraft_host::resp::Writer;
 use kvraft_host::{Sockets, host_and_port};
 use kvraft_store::sharding::{Reply, Request};
 use labrpc::Instant;

@@ -20,6 +20,7 @@
 //! | `pins` | takes a write to the one group that its client has named |
 //! | `visits` | requests that wait at a server of a database's group, for waiters and subscribers |
 //! | `mover` | lets a leader move slots and their databases to where the plan wants them |
+//! | `driver` | what the server around a member can ask and tell it |
 //! | [`admin`] | what operators ask for: join, leave, move, balance |
 //!
 //! Unlike in lab 4B, groups don't go through the same configurations. Each slot moves on its own,
@@ -47,9 +48,9 @@ pub mod admin;
 mod condition;
 mod contacts;
 mod delivered;
+mod driver;
 mod encodings;
 mod failure_detector;
-pub mod internal;
 mod message;
 mod mover;
 mod pins;
@@ -59,8 +60,11 @@ mod view;
 mod visits;
 mod voters;
 
-pub use message::{Answer, Ask, Name, Reply, Request, Survey};
+pub use condition::{Condition, Invalid, TAKEN_FOR_GROUP_FILE};
+pub use encodings::as_withdrawal;
+pub use message::{Answer, Ask, Name, Reply, Request, Sizes, Survey};
 pub use view::is_fulfilled;
+pub use visits::{Visit, as_visit};
 
 use crate::group::{GroupId, Membership};
 use crate::internal::{Pin, PinRefusal};
@@ -69,11 +73,9 @@ use condition::{Health, lacks_group};
 use contacts::Trouble;
 use encodings::{GROUP_IS_BUSY, Outcome, SECOND_OPINION, SURVEY, TRY_AGAIN, ping};
 use failure_detector::FailureDetector;
-use internal::MemberExt;
 use kvraft::rsm::{ClientId, Seq};
 use kvraft_engine::{Finished, Gateway, MessageOf, NoAnswer, Once, OnceOp, SessionId};
 use labrpc::{Context, Instant, NodeId, Rng};
-use message::Sizes;
 use mover::Mover;
 use pins::{Destination, Pins, Way};
 use raft::beyond::Extensions;
@@ -83,7 +85,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 use view::{MAX_LEAD, View};
-use visits::{Visitor, Visits, as_visit};
+use visits::{Visitor, Visits};
 use voters::Voters;
 
 type Cx<'a, R> = Context<'a, MessageOf<Once<Store>, R>>;

@@ -26,7 +26,7 @@ use crate::store::gateway_cluster::list_monitor::ListMonitor;
 use clients::Clients;
 use kvraft::rsm::{self, Reads, Seq};
 use kvraft_engine::{ChangeOutcome, ChangeRequest, Config, NoAnswer, SessionId};
-use kvraft_store::sharding::internal::Condition;
+use kvraft_store::sharding::Condition;
 use kvraft_store::sharding::{Reply, Request};
 use kvraft_store::{Command, Response};
 use labgob::Bytes;

@@ -3,7 +3,7 @@
 #![expect(clippy::disallowed_types, reason = "this client speaks with real servers")]
 
 use crate::health::REMOVED;
-use crate::resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, WriterExt, read_reply};
+use crate::resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, read_reply};
 use std::fmt;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};

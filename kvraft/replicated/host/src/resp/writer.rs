@@ -3,7 +3,7 @@
 /// Writes answers in RESP2, or in RESP3 for clients that ask for it.
 ///
 /// ```
-/// # use crate::resp::Writer;
+/// # use kvraft_host::resp::Writer;
 /// let mut writer = Writer::default();
 /// writer.bulk(b"x");
 /// writer.null();
@@ -43,6 +43,14 @@ impl Writer {
         self.length(b'$', bytes.len());
         self.output.extend_from_slice(bytes);
         self.output.extend_from_slice(b"\r\n");
+    }
+
+    /// Writes an array of bytes or texts. Commands have this form too.
+    pub fn bulks(&mut self, elements: &[impl AsRef<[u8]>]) {
+        self.array(elements.len());
+        for element in elements {
+            self.bulk(element.as_ref());
+        }
     }
 
     /// Writes text that is meant to be shown to a person.
@@ -113,20 +121,5 @@ impl Writer {
             digits[start] = b'-';
         }
         self.line(kind, &digits[start..]);
-    }
-}
-
-/// The methods of a [`Writer`] that aren't promised to users.
-pub trait WriterExt {
-    /// Writes an array of bytes or texts. Commands have this form too.
-    fn bulks(&mut self, elements: &[impl AsRef<[u8]>]);
-}
-
-impl WriterExt for Writer {
-    fn bulks(&mut self, elements: &[impl AsRef<[u8]>]) {
-        self.array(elements.len());
-        for element in elements {
-            self.bulk(element.as_ref());
-        }
     }
 }

@@ -5,7 +5,7 @@ use crate::errors::no_channels;
 use crate::mailbox::{Blocker, ByKind, SharedMailbox, SubscriptionCommand, TopicKind};
 use crate::sentinel::{FAILOVER_TOPICS, is_for_sentinel};
 use kvraft_host::NodeInfo;
-use kvraft_host::resp::{Arguments, Copied, WriterExt};
+use kvraft_host::resp::{Arguments, Copied};
 use labrpc::Instant;
 use runtime::internal::MIN_STALL;
 use std::mem;

@@ -5,7 +5,7 @@ use crate::errors::shown;
 use crate::mailbox::Blocker;
 use crate::sentinel::Question;
 use crate::users::Right;
-use kvraft_host::resp::{Arguments, ErrorReply, WriterExt, is_web_request};
+use kvraft_host::resp::{Arguments, ErrorReply, is_web_request};
 use kvraft_host::{NodeInfo, REDIS_VERSION};
 
 /// How many subscriptions a client of the Sentinel port can have, and how long each name can be.

@@ -7,7 +7,7 @@ use crate::errors::{SYNTAX_ERROR, too_long_pattern};
 use crate::glob::Pattern;
 use crate::table;
 use crate::users::Right;
-use kvraft_host::resp::{Arguments, Writer, WriterExt, parse_integer};
+use kvraft_host::resp::{Arguments, Writer, parse_integer};
 
 impl Connection {
     /// Returns the commands that this client can use.

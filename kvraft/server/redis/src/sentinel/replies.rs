@@ -1,7 +1,7 @@
 //! The replies to `SENTINEL`. Predis reads their fields by position.
 
 use super::{Sentinel, ip_and_port};
-use kvraft_host::resp::{Writer, WriterExt};
+use kvraft_host::resp::Writer;
 use kvraft_host::{ClusterView, Member};
 use labgob::Bytes;
 use std::fmt::Write;

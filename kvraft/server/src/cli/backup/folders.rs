@@ -10,7 +10,7 @@ use kvraft_host::operator::{
 use kvraft_store::Store;
 use kvraft_store::group::Membership;
 use kvraft_store::internal::large;
-use kvraft_store::sharding::internal::TAKEN_FOR_GROUP_FILE;
+use kvraft_store::sharding::TAKEN_FOR_GROUP_FILE;
 use runtime::internal::began_after_0_4;
 use std::fs::{self, File};
 use std::io;

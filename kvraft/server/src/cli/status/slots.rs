@@ -4,7 +4,6 @@ use crate::cli::admin::{Admin, finish};
 use crate::cli::output::{print_line, warn};
 use kvraft_store::handover::Phase;
 use kvraft_store::sharding::admin::Overview;
-use kvraft_store::sharding::internal::sizes;
 use serde::Serialize;
 use std::cmp::Reverse;
 
@@ -24,7 +23,7 @@ pub(crate) fn largest(admin: &mut Admin, overview: &Overview, count: usize) -> V
     for group in overview.plan.living() {
         let Some(own) = overview.membership(group.id) else { continue };
         let Some(sizes) =
-            finish(sizes(admin, &group.servers, Some((overview.plan.store, group.id))))
+            finish(admin.sizes_with_slots(&group.servers, Some((overview.plan.store, group.id))))
         else {
             warn(&format!(
                 "kvraft: group {} doesn't tell the sizes of its slots: update its servers",

@@ -2,7 +2,7 @@
 
 use crate::cli::client::{Info, parse_info};
 use kvraft_host::operator::client::{CLOSED, Client};
-use kvraft_host::resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, WriterExt, read_reply};
+use kvraft_host::resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, read_reply};
 use std::io::{self, BufRead, ErrorKind, Write};
 
 /// No reply that is asked for has more levels of arrays.

@@ -3,8 +3,8 @@
 use super::LOG;
 use crate::groups::link::Frames;
 use kvraft_store::Command;
-use kvraft_store::sharding::internal::{as_visit, as_withdrawal};
 use kvraft_store::sharding::{Ask, Request};
+use kvraft_store::sharding::{as_visit, as_withdrawal};
 use labrpc::Instant;
 use std::collections::VecDeque;
 

@@ -1,7 +1,7 @@
 //! Keeps a server from serving clients once it knows that its group was wiped or given up.
 
 use super::{Groups, LOG};
-use kvraft_store::sharding::internal::{Invalid, MemberExt, TAKEN_FOR_GROUP_FILE};
+use kvraft_store::sharding::{Invalid, TAKEN_FOR_GROUP_FILE};
 use std::fs;
 use std::path::Path;
 

@@ -7,7 +7,6 @@ use crate::node::LabServer;
 use crate::simulation::{RecordingRaft, Replica};
 use kvraft::rsm;
 use kvraft_engine::{ChangeOutcome, Gateway, Hosted, NoAnswer, Once, OnceOp, PartMessage, Server};
-use kvraft_store::sharding::internal::MemberExt;
 use kvraft_store::sharding::{Member, Reply, Request};
 use kvraft_store::{Command, Store};
 use labgob::Bytes;

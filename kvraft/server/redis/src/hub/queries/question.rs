@@ -6,7 +6,7 @@ use crate::hub::subscribers::{Subscribers, after_star};
 use crate::mailbox::TopicKind;
 use crate::shared::Shared;
 use crate::users::DatabaseSet;
-use kvraft_host::resp::{Writer, WriterExt};
+use kvraft_host::resp::Writer;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -43,7 +43,7 @@ impl From<&SlotSize> for RangeSize {
 
 impl<T: Transport> Admin<T> {
     /// Returns the sizes of a group with those of its slots, from the first server that tells them.
-    pub(crate) async fn sizes_with_slots(
+    pub async fn sizes_with_slots(
         &mut self,
         servers: &[String],
         to: Option<Name>,
