@@ -1,7 +1,7 @@
 //! A server that also passes the operations of its clients to the leader.
 
+mod driver;
 mod erasure;
-mod internal;
 mod pending;
 mod recording;
 mod stalls;

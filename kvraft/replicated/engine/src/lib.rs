@@ -80,7 +80,7 @@ pub use envelope::Envelope;
 pub use executions::{Execution, ExecutionResults};
 pub use gateway::{Finished, Gateway, GatewayCall, NoAnswer};
 pub use hosted::{Hosted, Identity, Situation};
-pub use message::{Message, describe, operation_in};
+pub use message::{Message, describe};
 pub use offline::{OfflineReplica, OfflineState};
 pub use once::{MIN_RESULTS, MIN_SESSIONS, Once, OnceOp, SessionId};
 pub use restore::Restore;

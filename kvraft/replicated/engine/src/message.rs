@@ -72,15 +72,6 @@ pub(super) enum CommandRef<'a, O> {
     Piece(Piece),
 }
 
-/// Returns the operation in a log entry, or `None` if the entry is a no-op, a piece of a long
-/// operation, or invalid.
-pub fn operation_in<O: DeserializeOwned>(command: &[u8]) -> Option<O> {
-    match labgob::decode(Mark::ENTRY.split(command).1).ok()? {
-        Command::NoOp | Command::Piece(_) => None,
-        Command::Client(Request { op, .. }) | Command::Internal(op) => Some(op),
-    }
-}
-
 /// Describes a log entry of a service in words, for tools that show logs. Returns `None` if the
 /// bytes are not a valid entry of a service with operations of type `O`.
 pub fn describe<O: Debug + DeserializeOwned>(command: &[u8]) -> Option<String> {

@@ -2,9 +2,8 @@
 
 use crate::history::Failure;
 use crate::planted::Planted;
-use kvraft_store::DATABASES;
-use kvraft_store::internal::large::Sizes;
-use kvraft_store::internal::{DatabaseLimit, Policy};
+use kvraft_store::large::Sizes;
+use kvraft_store::{DATABASES, DatabaseLimit, Policy};
 use labrpc::{Fault, Network, NodeId, Plan};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::time::Duration;

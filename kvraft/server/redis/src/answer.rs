@@ -8,7 +8,7 @@ use crate::shared::Shared;
 use crate::sweep::Sweep;
 use kvraft_host::NodeInfo;
 use kvraft_host::resp::{Arguments, Copied, ErrorReply, Parsed, Parser, Writer};
-use kvraft_store::internal::calls::CallOffer;
+use kvraft_store::calls::CallOffer;
 use kvraft_store::{Command, Failure, MAX_COMMAND, OVERHEAD, Response};
 use labgob::Bytes;
 use std::time::Duration;

@@ -32,7 +32,7 @@ use commands::{Commands, emptied};
 use item::{Answers, Item, for_each_call, script_error, withdraw_offers};
 use kvraft::rsm::Stamp;
 use kvraft_host::resp::{Arguments, ErrorReply, Writer};
-use kvraft_store::internal::Pin;
+use kvraft_store::Pin;
 use kvraft_store::{Command, MAX_COMMAND};
 use labgob::Bytes;
 use packing::Lengths;

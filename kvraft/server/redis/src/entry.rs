@@ -17,7 +17,7 @@ use crate::shared::Shared;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
 use kvraft_host::resp::Arguments;
-use kvraft_store::internal::calls::{Call, Mode};
+use kvraft_store::calls::{Call, Mode};
 use labgob::Bytes;
 
 /// Answers a command without the store.

@@ -5,7 +5,7 @@
 
 use crate::draft::reply::Done;
 use kvraft_host::resp::ErrorReply;
-use kvraft_store::internal::calls::Call;
+use kvraft_store::calls::Call;
 
 const MARK: &[u8] = b" no-flush";
 

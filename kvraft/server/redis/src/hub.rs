@@ -56,7 +56,7 @@ use kvraft_engine::{Envelope, Finished};
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::resp::{Copied, ErrorReply};
-use kvraft_store::internal::calls::{Mode, Notifications};
+use kvraft_store::calls::{Mode, Notifications};
 use kvraft_store::{DATABASES, Response, Store};
 use labrpc::Instant;
 use operations::{Next, Operation, OperationKind, OperationResult, Operations, call};

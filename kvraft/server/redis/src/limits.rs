@@ -1,6 +1,6 @@
 //! How large and how slow a command may be.
 
-use kvraft_store::internal::large::{MAX_LARGE_VALUE, Sizes};
+use kvraft_store::large::{MAX_LARGE_VALUE, Sizes};
 use kvraft_store::{MAX_COMMAND, MAX_KEY, MAX_SESSIONS, MAX_VALUE};
 use std::ops::RangeInclusive;
 use std::time::Duration;

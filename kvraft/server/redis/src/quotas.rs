@@ -1,8 +1,7 @@
 //! Keeps databases within their own limits. `limited.rs` of the store has the idea.
 
-use kvraft_store::Failure;
-use kvraft_store::internal::DatabaseLimit;
-use kvraft_store::internal::calls::Draft;
+use kvraft_store::calls::Draft;
+use kvraft_store::{DatabaseLimit, Failure};
 use std::cell::{Cell, OnceCell};
 use std::time::Duration;
 
@@ -133,7 +132,7 @@ mod tests {
     use super::*;
     use kvraft::rsm::Stamp;
     use kvraft_engine::Hosted;
-    use kvraft_store::internal::Policy;
+    use kvraft_store::Policy;
     use kvraft_store::{Command, Expires, Store};
     use raft::Term;
 

@@ -28,8 +28,8 @@ use kvraft_host::resp::{
     Arguments, ErrorReply, Parsed, Parser, Writer, awaited_argument, is_web_request,
 };
 use kvraft_host::{Admission, Hooks, NodeInfo, Protocol};
+use kvraft_store::calls::Mode;
 use kvraft_store::handover::Phase;
-use kvraft_store::internal::calls::Mode;
 use kvraft_store::{Command, MAX_COMMAND, Response, Store};
 use labgob::Bytes;
 use labrpc::Rng;

@@ -6,7 +6,7 @@
 //! replica or an older leader, that is a read of no keys.
 
 use kvraft_engine::Envelope;
-use kvraft_store::internal::calls::Mode;
+use kvraft_store::calls::Mode;
 use kvraft_store::{Command, Response};
 
 /// Returns the marker for units with these numbers of commands.

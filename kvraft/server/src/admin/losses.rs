@@ -2,7 +2,7 @@
 
 use super::client::{Info, check_versions, number};
 use super::operator::Operator;
-use kvraft_store::internal::calls;
+use kvraft_store::calls;
 use kvraft_store::sharding::Survey;
 use kvraft_store::sharding::admin::{Error, ErrorKind};
 use std::collections::BTreeSet;

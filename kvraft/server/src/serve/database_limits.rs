@@ -1,8 +1,7 @@
 //! The option that limits single databases.
 
 use super::sizes::Size;
-use kvraft_store::DATABASES;
-use kvraft_store::internal::{DatabaseLimit, Policy};
+use kvraft_store::{DATABASES, DatabaseLimit, Policy};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct DatabaseLimits {

@@ -11,12 +11,15 @@
 
 use super::large::Sizes;
 use super::policy::Policy;
-use super::rows::ROW_OVERHEAD;
 use super::{Expires, OVERHEAD};
 use labgob::Bytes;
 use raft::Index;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+
+pub use super::offer::CallOffer;
+pub use super::rows::{Iter, ROW_OVERHEAD, Rows};
+pub use super::values::{Collection, Draft, Shape, Value, Victims};
 
 /// The level of calls, effects and collections.
 pub const LEVEL: u16 = 3;

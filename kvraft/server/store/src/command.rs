@@ -20,8 +20,6 @@ use std::time::Duration;
 /// command as soon as a write in the log has told the store that its deadline has been reached.
 /// `Put` and `Set` remove the deadline of a key. `Append`, `Add`, `AddFloat` and `Write` keep it.
 ///
-/// The store of lab 4B has none of the commands after [`All`](Command::All).
-///
 /// ```
 /// use kvraft_store::Command;
 ///

@@ -23,7 +23,7 @@
 //! `kvraft_groups` sends the operations of this module, and explains why a client's write is done
 //! once.
 
-pub(super) mod copy;
+pub mod copy;
 mod database_parcel;
 mod databases;
 mod membership;

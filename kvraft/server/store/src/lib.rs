@@ -26,15 +26,15 @@
 //! (`values/frozen.rs`). `snapshot.rs` has the format.
 
 mod calendar;
-mod calls;
+pub mod calls;
 mod clock;
 mod command;
 mod databases;
+mod driver;
 mod encodings;
 pub mod group;
 pub mod handover;
-pub mod internal;
-mod large;
+pub mod large;
 mod limited;
 mod offer;
 mod policy;
@@ -51,12 +51,19 @@ mod values;
 
 use kvraft::rsm::Sessions;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 pub use clock::{counting_from, counts_from};
-pub use command::{Command, Existing, Expires, OldDeadline};
+pub use command::{Command, Existing, Expires, OldDeadline, TimeOfDay};
 pub use databases::DATABASES;
+pub use group::op::{IndexProgress, Receipt, Walked, limit_for_moves};
+pub use group::pin::{Pin, PinRefusal, describe_route};
+pub use limited::DatabaseLimit;
+pub use policy::Policy;
+pub use properties::{Access, MAX_DELETION, Walk};
 pub use response::{Failure, Response};
-pub use values::Values;
+pub use turns::ask_for_turn;
+pub use values::{SlotSize, Values};
 
 /// The largest length of a key: 64 KiB.
 pub const MAX_KEY: usize = 64 << 10;
@@ -86,6 +93,9 @@ pub const MIN_WATCHED: usize = 1 << 20;
 /// Each key, command and response counts as this many bytes more than its contents, to cover the
 /// memory around them. This also limits their number.
 pub const OVERHEAD: usize = 64;
+
+/// For how long a server keeps a [visit](kvraft_engine::Envelope::VISIT) waiting.
+pub const MAX_VISIT: Duration = Duration::from_secs(1);
 
 /// The state of one replica of the store.
 ///

@@ -404,7 +404,7 @@ impl Command {
     }
 }
 
-// What only `kvraft-redis` and `kvraft-groups` need: see `internal`.
+// What a server needs to divide and route commands.
 impl Command {
     /// Returns whether only a leader can run the command: it is a [`Call`], contains one, or is
     /// large.

@@ -67,8 +67,8 @@ pub use view::is_fulfilled;
 pub use visits::{Visit, as_visit};
 
 use crate::group::{GroupId, Membership};
-use crate::internal::{Pin, PinRefusal};
 use crate::{Command, Response, Store};
+use crate::{Pin, PinRefusal};
 use condition::{Health, lacks_group};
 use contacts::Trouble;
 use encodings::{GROUP_IS_BUSY, Outcome, SECOND_OPINION, SURVEY, TRY_AGAIN, ping};

@@ -307,6 +307,12 @@ impl Values {
         self.len() == 0
     }
 
+    /// Returns how many keys have hashes, lists or other collections, also if they have just
+    /// expired.
+    pub fn collections(&self) -> usize {
+        self.collections
+    }
+
     /// Returns the number of keys.
     pub fn len(&self) -> usize {
         self.map.len() - self.deadlines.expired().keys

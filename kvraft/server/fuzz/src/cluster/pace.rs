@@ -6,7 +6,7 @@ use crate::case::Limits;
 use kvraft::rsm::ClientMessage;
 use kvraft_engine::Message;
 use kvraft_server::ServerMessage;
-use kvraft_store::internal::large::Sizes;
+use kvraft_store::large::Sizes;
 use labrpc::{Instant, NodeId};
 use runtime::internal::{
     FreezeRule, KeepaliveOptions, KeepaliveReason, KeepaliveRule, Look, TimerRule,

@@ -5,7 +5,7 @@ use crate::history::{Failure, Request};
 use crate::words::TYPED_KEYS;
 use kvraft::rsm::Stamp;
 use kvraft_engine::Hosted;
-use kvraft_store::internal::calls::{Draft, Value};
+use kvraft_store::calls::{Draft, Value};
 use labrpc::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;

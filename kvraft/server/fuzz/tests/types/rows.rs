@@ -1,7 +1,7 @@
 //! The rows of a single replica.
 
 use kvraft::rsm::Stamp;
-use kvraft_store::internal::calls::Effect;
+use kvraft_store::calls::Effect;
 use kvraft_store::{Command, Response, Values};
 
 fn splice(values: &mut Values, at: usize, remove: usize, rows: &[&str]) {

@@ -11,7 +11,7 @@ use kvraft_engine::NoAnswer;
 use kvraft_host::NodeInfo;
 use kvraft_host::resp::ErrorReply;
 use kvraft_store::group::UNANSWERED;
-use kvraft_store::internal::{Access, PinRefusal, describe_route, large};
+use kvraft_store::{Access, PinRefusal, describe_route, large};
 use kvraft_store::{Command, Failure, MAX_COMMAND, Response};
 use labgob::Bytes;
 use std::collections::BTreeSet;

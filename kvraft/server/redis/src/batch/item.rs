@@ -7,7 +7,7 @@ use crate::meaning::Condition;
 use crate::shared::Shared;
 use kvraft_engine::NoAnswer;
 use kvraft_host::resp::{ErrorReply, Writer};
-use kvraft_store::internal::calls::{Call, CallOffer};
+use kvraft_store::calls::{Call, CallOffer};
 use kvraft_store::{Command, Response};
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -2,7 +2,7 @@
 
 use super::item::Item;
 use super::requirements::Sharing;
-use kvraft_store::internal::{Access, MAX_DELETION};
+use kvraft_store::{Access, MAX_DELETION};
 use kvraft_store::{Command, OVERHEAD};
 use labgob::Bytes;
 use std::collections::BTreeMap;

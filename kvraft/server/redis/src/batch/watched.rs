@@ -1,6 +1,6 @@
 //! The keys that a client watches, and whether its transactions keep failing.
 
-use kvraft_store::internal::ask_for_turn;
+use kvraft_store::ask_for_turn;
 use kvraft_store::{Command, MIN_WATCHED, OVERHEAD, Response};
 use labgob::Bytes;
 use std::collections::BTreeMap;

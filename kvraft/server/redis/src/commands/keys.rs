@@ -17,8 +17,8 @@ use crate::shared::Shared;
 use crate::sweep::Sweep;
 use crate::users::Right;
 use kvraft_host::resp::{Arguments, Copied, parse_integer};
+use kvraft_store::calls::{Call, Effect, Value};
 use kvraft_store::group::Layout;
-use kvraft_store::internal::calls::{Call, Effect, Value};
 use kvraft_store::{Command, Response};
 use labgob::Bytes;
 

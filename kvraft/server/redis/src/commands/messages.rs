@@ -16,7 +16,7 @@ use crate::shared::Shared;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
 use kvraft_host::resp::Arguments;
-use kvraft_store::internal::calls::{Effect, Message};
+use kvraft_store::calls::{Effect, Message};
 use labgob::Bytes;
 
 pub(crate) const COMMANDS: &[Entry] = &[

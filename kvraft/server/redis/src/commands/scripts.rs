@@ -21,7 +21,7 @@ use crate::shared::Shared;
 use crate::users::Right;
 use kvraft_host::resp::{Arguments, ErrorReply, Writer, parse_integer};
 use kvraft_store::Command;
-use kvraft_store::internal::calls::Call;
+use kvraft_store::calls::Call;
 use labgob::Bytes;
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

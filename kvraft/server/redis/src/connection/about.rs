@@ -7,8 +7,7 @@ use crate::stats::{MAX_SLOW_COMMANDS, SLOW};
 use kvraft_engine::slots::slot_of;
 use kvraft_host::resp::{Arguments, parse_integer};
 use kvraft_host::{NodeInfo, inspector};
-use kvraft_store::DATABASES;
-use kvraft_store::internal::Policy;
+use kvraft_store::{DATABASES, Policy};
 
 /// It begins with the words of Redis, by which libraries recognise a server for ordinary clients.
 const NO_CLUSTER: &str = "ERR This instance has cluster support disabled: every server takes every \

@@ -8,7 +8,7 @@ use crate::hub::queries::{ClientAction, Question};
 use crate::mailbox::Blocker;
 use kvraft_host::NodeInfo;
 use kvraft_host::resp::{Arguments, parse_integer};
-use kvraft_store::internal::calls::LEVEL;
+use kvraft_store::calls::LEVEL;
 use std::cell::RefMut;
 use std::time::Duration;
 

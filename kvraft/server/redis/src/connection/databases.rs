@@ -21,7 +21,7 @@ use crate::users::{DatabaseSet, Right};
 use kvraft_engine::NoAnswer;
 use kvraft_host::NodeInfo;
 use kvraft_host::resp::{Arguments, ErrorReply, parse_integer};
-use kvraft_store::internal::calls::{Call, CallOffer, Mode};
+use kvraft_store::calls::{Call, CallOffer, Mode};
 use kvraft_store::{DATABASES, Response};
 use runtime::internal::began_after_0_4;
 

@@ -9,7 +9,7 @@ use crate::limits::Limits;
 use crate::lua::Interpreter;
 use kvraft::rsm::Stamp;
 use kvraft_host::resp::Copied;
-use kvraft_store::internal::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
+use kvraft_store::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
 use kvraft_store::{Command, MAX_KEY, Response, Store, Values};
 use labgob::Bytes;
 use std::cell::Cell;

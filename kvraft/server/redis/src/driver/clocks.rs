@@ -10,7 +10,7 @@ use kvraft::rsm::Stamp;
 use kvraft_engine::{Envelope, Message};
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
-use kvraft_store::internal::TimeOfDay;
+use kvraft_store::TimeOfDay;
 use kvraft_store::{Command, Store};
 use labrpc::{Instant, NodeId};
 use raft::Term;

@@ -6,9 +6,9 @@ use kvraft::rsm::Stamp;
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::metrics::{Metric, redis};
-use kvraft_store::internal::calls::Draft;
-use kvraft_store::internal::{DatabaseLimit, Policy};
+use kvraft_store::calls::Draft;
 use kvraft_store::{DATABASES, Store};
+use kvraft_store::{DatabaseLimit, Policy};
 use std::fmt::Write;
 
 /// What a server has of a database. A copy that its group doesn't serve counts as empty.

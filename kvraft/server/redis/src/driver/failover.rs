@@ -20,7 +20,7 @@ use kvraft_engine::Finished;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::health::{Health, live_leader};
 use kvraft_host::{ClusterView, Member, Server};
-use kvraft_store::internal::calls::{Call, Mode};
+use kvraft_store::calls::{Call, Mode};
 use kvraft_store::{Command, Response, Store};
 use labrpc::{Instant, NodeId};
 use std::time::Duration;

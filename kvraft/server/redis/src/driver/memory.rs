@@ -6,7 +6,7 @@
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
 use kvraft_store::Store;
-use kvraft_store::internal::calls::LEVEL;
+use kvraft_store::calls::LEVEL;
 use labrpc::Instant;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Shortens the effects of a request, so that each replica stores, decodes and applies less.
 
 use kvraft_store::Expires;
-use kvraft_store::internal::calls::Effect;
+use kvraft_store::calls::Effect;
 use labgob::Bytes;
 use std::collections::BTreeSet;
 
@@ -63,7 +63,7 @@ fn absorb(previous: &mut Effect, next: &mut Effect) -> bool {
 mod tests {
     use super::*;
     use kvraft::rsm::Stamp;
-    use kvraft_store::internal::calls::{Draft, Value};
+    use kvraft_store::calls::{Draft, Value};
     use kvraft_store::{Command, Response, Values};
     use labrpc::Rng;
     use std::time::Duration;

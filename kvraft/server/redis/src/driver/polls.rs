@@ -17,8 +17,8 @@
 use crate::internal_names::PROBE;
 use kvraft::rsm::Outcome;
 use kvraft_engine::{Finished, NoAnswer};
+use kvraft_store::calls::{Call, Mode};
 use kvraft_store::group::UNANSWERED;
-use kvraft_store::internal::calls::{Call, Mode};
 use kvraft_store::{Command, Response, Store};
 use std::collections::VecDeque;
 use std::{iter, mem};

@@ -5,9 +5,8 @@
 
 use super::operations::Operations;
 use super::visits::Answer;
-use kvraft_store::Store;
-use kvraft_store::internal::MAX_VISIT;
-use kvraft_store::internal::calls::Message;
+use kvraft_store::calls::Message;
+use kvraft_store::{MAX_VISIT, Store};
 use labrpc::Instant;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

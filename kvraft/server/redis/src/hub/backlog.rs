@@ -10,7 +10,7 @@
 use super::subscribers::{Receiver, Subscribers, write_message};
 use crate::mailbox::Notifier;
 use crate::shared::Shared;
-use kvraft_store::internal::calls::{MAX_NOTIFICATION_BYTES, Message, Published};
+use kvraft_store::calls::{MAX_NOTIFICATION_BYTES, Message, Published};
 use raft::Index;
 use std::collections::VecDeque;
 

@@ -17,7 +17,7 @@ use crate::mailbox::{Notifier, SharedMailbox, WaiterId};
 use kvraft::rsm::Outcome;
 use kvraft_host::resp::Copied;
 use kvraft_store::Response;
-use kvraft_store::internal::calls::Mode;
+use kvraft_store::calls::Mode;
 use labrpc::Instant;
 use raft::Index;
 use std::collections::VecDeque;

@@ -7,7 +7,7 @@ use crate::draft::waiting::Wait;
 use kvraft::rsm::Stamp;
 use kvraft_host::resp::Writer;
 use kvraft_store::Store;
-use kvraft_store::internal::calls::Draft;
+use kvraft_store::calls::Draft;
 use labgob::Bytes;
 use std::time::Duration;
 

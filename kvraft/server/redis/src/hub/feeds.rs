@@ -14,7 +14,7 @@ use super::visits::{Answer, Question};
 use crate::mailbox::Notifier;
 use crate::shared::Shared;
 use kvraft_store::Store;
-use kvraft_store::internal::calls::{Message, Published};
+use kvraft_store::calls::{Message, Published};
 use labrpc::Instant;
 use raft::Index;
 

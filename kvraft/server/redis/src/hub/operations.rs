@@ -13,7 +13,7 @@ use kvraft::rsm::{ClientId, Outcome, Seq};
 use kvraft_engine::{Envelope, Finished, NoAnswer, OnceOp, SessionId};
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
-use kvraft_store::internal::calls::{Call, Mode};
+use kvraft_store::calls::{Call, Mode};
 use kvraft_store::{Command, Response, Store};
 use labgob::Bytes;
 use labrpc::Instant;

@@ -20,7 +20,7 @@ use super::subscribers::Subscribers;
 use crate::mailbox::{Blocker, Notifier, SharedMailbox};
 use crate::shared::Shared;
 use kvraft_host::resp::Writer;
-use kvraft_store::internal::calls::{Message, Mode};
+use kvraft_store::calls::{Message, Mode};
 use labgob::Bytes;
 use labrpc::Instant;
 use question::Counts;

@@ -7,7 +7,7 @@ use crate::mailbox::SharedMailbox;
 use crate::sentinel::{Question, Sentinel};
 use kvraft_host::ClusterView;
 use kvraft_host::resp::Arguments;
-use kvraft_store::internal::calls::Message;
+use kvraft_store::calls::Message;
 
 #[derive(Default)]
 pub(crate) struct SentinelClients {

@@ -9,7 +9,7 @@ use crate::sentinel::FAILOVER_TOPICS;
 use crate::shared::Shared;
 use crate::users::DatabaseSet;
 use kvraft_host::resp::{Arguments, Writer};
-use kvraft_store::internal::calls::Message;
+use kvraft_store::calls::Message;
 use labgob::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;

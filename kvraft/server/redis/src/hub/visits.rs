@@ -1,7 +1,7 @@
 //! What a server asks a server of another group, for its waiters and subscribers.
 //!
 //! Only a replica that serves a database can show that nothing has happened in it. So the question
-//! waits there, for [a second](kvraft_store::internal::MAX_VISIT) at most. It is routed like a
+//! waits there, for [a second](kvraft_store::MAX_VISIT) at most. It is routed like a
 //! read, so it follows its database.
 
 use super::operations::OperationResult;
@@ -9,7 +9,7 @@ use crate::mailbox::OnceId;
 use kvraft::rsm::Outcome;
 use kvraft_engine::Envelope;
 use kvraft_store::Command;
-use kvraft_store::internal::calls::{Call, Message};
+use kvraft_store::calls::{Call, Message};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

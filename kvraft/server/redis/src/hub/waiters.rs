@@ -37,7 +37,7 @@ use crate::mailbox::{Blocker, Notifier, OnceId, SharedMailbox, WaiterId};
 use kvraft_engine::{Hosted, OnceOp};
 use kvraft_host::resp::Writer;
 use kvraft_store::Store;
-use kvraft_store::internal::calls::{Call, Mode};
+use kvraft_store::calls::{Call, Mode};
 use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;

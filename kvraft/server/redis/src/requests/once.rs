@@ -10,8 +10,8 @@ use kvraft_engine::SessionId;
 use kvraft_engine::slots::SLOTS;
 use kvraft_host::resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_host::{NodeInfo, Protocol};
+use kvraft_store::Pin;
 use kvraft_store::group::GroupId;
-use kvraft_store::internal::Pin;
 
 const INVALID_PIN: &str = "ERR invalid pin: expected a group, a slot and its version, as ROUTES \
     shows them. Without groups, give the cluster_id of INFO, 0 and 0";

@@ -11,7 +11,7 @@ use crate::table;
 use crate::users::Right;
 use kvraft_host::Admission;
 use kvraft_host::resp::{Arguments, ErrorReply};
-use kvraft_store::internal::calls::Call;
+use kvraft_store::calls::Call;
 use std::sync::LazyLock;
 
 static EVAL: LazyLock<Entry> = LazyLock::new(|| without_flushes(b"eval"));

@@ -12,7 +12,7 @@ use crate::table;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
 use kvraft_host::resp::{Arguments, ErrorReply};
-use kvraft_store::internal::calls::{Call, CallOffer, LEVEL};
+use kvraft_store::calls::{Call, CallOffer, LEVEL};
 use kvraft_store::{Command, MAX_KEY, OVERHEAD};
 use labgob::Bytes;
 use std::fmt::Write;

@@ -7,7 +7,7 @@
 //! space of their own, and no number of `EVAL`s drops them.
 
 use super::lock_table::LockScript;
-use kvraft_store::internal::calls::Call;
+use kvraft_store::calls::Call;
 use labgob::Bytes;
 use sha1_smol::Sha1;
 use std::collections::BTreeMap;

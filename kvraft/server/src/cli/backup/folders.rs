@@ -7,10 +7,9 @@ use kvraft_host::operator::{
     BackupError, BackupReport, LatestDataDir, OnLoss, check_losses, empty_report,
     is_data_directory, report_cluster, report_unused, save_alone,
 };
-use kvraft_store::Store;
 use kvraft_store::group::Membership;
-use kvraft_store::internal::large;
 use kvraft_store::sharding::TAKEN_FOR_GROUP_FILE;
+use kvraft_store::{Store, large};
 use runtime::internal::began_after_0_4;
 use std::fs::{self, File};
 use std::io;

@@ -4,7 +4,7 @@ use super::link::Link;
 use super::wire::{Command, command, size};
 use kvraft_engine::slots::{BySlot, slot_of, slot_of_database};
 use kvraft_store::OVERHEAD;
-use kvraft_store::internal::calls::ROW_OVERHEAD;
+use kvraft_store::calls::ROW_OVERHEAD;
 use std::collections::BTreeMap;
 use std::mem;
 

@@ -13,11 +13,13 @@ use super::op::Receipt;
 use super::{GroupId, GroupOp, Membership, Refusal, Stage};
 use crate::Store;
 use crate::handover::Phase;
-use crate::values::{Backlog, MAX_BACKLOG};
+use crate::values::Backlog;
 use kvraft::rsm::Stamp;
 use kvraft_engine::slots::{Slot, slot_of_database};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
+
+pub use crate::values::MAX_BACKLOG;
 
 /// A copy that a group has begun to receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,14 +1,13 @@
 //! What the driver of a [`Member`] can ask and tell it, beside requests and replies.
 
 use crate::group::{GroupOp, Membership, Route};
-use crate::internal::describe_route;
 use crate::sharding::condition::{Condition, Invalid};
 use crate::sharding::contacts::Trouble;
 use crate::sharding::encodings::TRY_AGAIN;
 use crate::sharding::router::Sender;
 use crate::sharding::visits::{Visit, Visitor};
 use crate::sharding::{Answer, Ask, Cx, Member, Request, membership, routed_form};
-use crate::{Command, Response, Store};
+use crate::{Command, Response, Store, describe_route};
 use kvraft::rsm::{ClientId, Seq};
 use kvraft_engine::slots::slot_of_database;
 use kvraft_engine::{Envelope, Gateway, Once, OnceOp, SessionId};

@@ -1,8 +1,8 @@
 //! The messages between servers of different groups. The operator's commands use them too.
 
+use crate::SlotSize;
 use crate::group::{GroupId, Membership};
 use crate::handover::Phase;
-use crate::internal::SlotSize;
 use crate::{Command, Response, Store};
 use kvraft::rsm::Outcome;
 use kvraft_engine::{Gateway, NoAnswer, OnceOp};

@@ -1,7 +1,7 @@
 //! Requests that wait at a server of a database's group, for a waiter or a subscriber elsewhere.
 //!
 //! A *visit* is routed and repeated like a client's read. But it never reaches a leader: the driver
-//! of the server that gets it answers it, within [`MAX_VISIT`](crate::internal::MAX_VISIT).
+//! of the server that gets it answers it, within [`MAX_VISIT`](crate::MAX_VISIT).
 
 use crate::Command;
 use crate::group::GroupOp;

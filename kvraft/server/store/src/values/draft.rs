@@ -413,7 +413,7 @@ impl<'a> Draft<'a> {
     /// Returns a key at random.
     pub fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
         // The store's key may be gone in the draft. So take the next key, or else the first.
-        let after = self.base.draw_key(rng).map(|key| &**key);
+        let after = self.base.random_key(rng).map(|key| &**key);
         self.keys(after).next().or_else(|| self.keys(None).next())
     }
 

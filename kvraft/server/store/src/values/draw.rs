@@ -18,7 +18,7 @@ const MAX_WEIGHT: u64 = u64::MAX / DESCENTS as u64;
 impl Values {
     /// Returns a key that may have expired, or `None` if there is none. All are about equally
     /// likely.
-    pub(crate) fn draw_key(&self, rng: &mut Rng) -> Option<&Bytes> {
+    pub fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
         let (mut winner, mut total) = (None, 0);
         for _ in 0..DESCENTS {
             let (key, weight) = self.descend(rng)?;

@@ -2,7 +2,7 @@
 
 use kvraft::rsm::Stamp;
 use kvraft_engine::Hosted;
-use kvraft_store::internal::TimeOfDay;
+use kvraft_store::TimeOfDay;
 use kvraft_store::{Command, Expires, Response, Store};
 use raft::Term;
 use std::time::Duration;

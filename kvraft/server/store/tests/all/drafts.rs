@@ -3,7 +3,7 @@
 
 use crate::short_forms::{DONE, append, at, expire, get, parts, put, set, store, zeros};
 use kvraft_engine::Hosted;
-use kvraft_store::internal::calls::{Draft, Effect, MAX_NOTIFICATION_BYTES, Message};
+use kvraft_store::calls::{Draft, Effect, MAX_NOTIFICATION_BYTES, Message};
 use kvraft_store::{Command, Response, Store};
 use labgob::Bytes;
 use labrpc::Rng;

@@ -8,7 +8,7 @@ use kvraft::rsm::{Answer, ClientId, ClientMessage, Seq};
 use kvraft_engine::{
     ChangeRequest, ExecutionResults, Message, NoAnswer, Once, OnceOp, Server, SessionId,
 };
-use kvraft_store::internal::calls::{Call, Mode};
+use kvraft_store::calls::{Call, Mode};
 use kvraft_store::{Command, Response, Store};
 use labrpc::{NodeId, Process};
 use raft::{Consensus, Index, Raft};

@@ -6,7 +6,7 @@ use kvraft::rsm::{Answer, ClientMessage, Outcome, Reads, Reply, Stamp};
 use kvraft_engine::{
     Config, Envelope, ExecutionResults, Gateway, Hosted, Message, NoAnswer, Once, Server,
 };
-use kvraft_store::internal::calls::{Call, Effect, Mode};
+use kvraft_store::calls::{Call, Effect, Mode};
 use kvraft_store::{Command, Expires, MAX_VALUE, Response, Store};
 use labrpc::{CrashPoint, NodeId, Process, World};
 use raft::Consensus;

@@ -2,7 +2,7 @@
 
 use kvraft::rsm::Stamp;
 use kvraft_engine::Hosted;
-use kvraft_store::internal::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
+use kvraft_store::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
 use kvraft_store::{Command, Expires, Response, Store};
 use labgob::Bytes;
 use labrpc::Rng;

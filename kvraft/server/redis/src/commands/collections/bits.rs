@@ -8,7 +8,7 @@ use crate::draft::words::{Options, integer, lower, one_of, places};
 use crate::entry::{Entry, read, write};
 use crate::errors::SYNTAX_ERROR;
 use kvraft_store::Expires;
-use kvraft_store::internal::calls::Effect;
+use kvraft_store::calls::Effect;
 use labgob::Bytes;
 use std::ops::Range;
 

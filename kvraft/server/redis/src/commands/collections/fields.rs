@@ -27,7 +27,7 @@ use super::places::Place;
 use crate::draft::db::{Db, Type, UNSORTED};
 use crate::draft::reply::Done;
 use kvraft_host::resp::parse_integer;
-use kvraft_store::internal::calls::Rows;
+use kvraft_store::calls::Rows;
 use labgob::Bytes;
 
 /// The bytes of a row before its name.

@@ -8,7 +8,7 @@ use crate::draft::reply::{Done, Out, ensure};
 use crate::draft::words::{float, integer, integer_or};
 use crate::entry::{Entry, read, write};
 use crate::errors::{INFINITE, NOT_A_FLOAT, OVERFLOW, wrong_arity};
-use kvraft_store::internal::calls::Draft;
+use kvraft_store::calls::Draft;
 use labgob::Bytes;
 use std::iter;
 

@@ -9,7 +9,7 @@ use crate::draft::reply::{Done, Out};
 use crate::entry::{Entry, read, write};
 use estimate::{REGISTERS, estimate, observe};
 use kvraft_store::Expires;
-use kvraft_store::internal::calls::Effect;
+use kvraft_store::calls::Effect;
 use labgob::Bytes;
 use layout::{Encoding, Stored};
 

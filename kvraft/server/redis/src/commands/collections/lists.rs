@@ -12,7 +12,7 @@ use crate::entry::{Entry, read, write};
 use crate::errors::{NO_SUCH_KEY, SYNTAX_ERROR};
 use ends::End::{Left, Right};
 use ends::KIND;
-use kvraft_store::internal::calls::Rows;
+use kvraft_store::calls::Rows;
 use labgob::Bytes;
 use std::ops::Range;
 

@@ -1,7 +1,7 @@
 //! Places of rows, and the direction in which a command goes through them. The first row has the
 //! place 0.
 
-use kvraft_store::internal::calls::Rows;
+use kvraft_store::calls::Rows;
 use std::ops::Range;
 
 /// The result of a search for a row.

@@ -11,7 +11,7 @@ use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The [spaces](kvraft_store::internal::calls::Message::space) of questions. The channel is the id
+/// The [spaces](kvraft_store::calls::Message::space) of questions. The channel is the id
 /// of the query. Version 0.8.0 ignores the last one.
 const ABOUT_SUBSCRIBERS: u8 = 2;
 const ABOUT_CLIENTS: u8 = 4;

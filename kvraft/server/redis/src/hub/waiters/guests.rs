@@ -10,8 +10,7 @@ use crate::hub::operations::{Next, OperationKind, Operations};
 use crate::hub::visits::{Answer, Question};
 use crate::mailbox::{Notifier, WaiterId};
 use kvraft_host::resp::Writer;
-use kvraft_store::Store;
-use kvraft_store::internal::MAX_VISIT;
+use kvraft_store::{MAX_VISIT, Store};
 use labrpc::Instant;
 use std::time::Duration;
 

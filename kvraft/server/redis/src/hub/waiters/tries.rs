@@ -12,7 +12,7 @@ use kvraft::rsm::Outcome;
 use kvraft_engine::NoAnswer;
 use kvraft_host::resp::{ErrorReply, Writer};
 use kvraft_store::Response;
-use kvraft_store::internal::calls::Mode;
+use kvraft_store::calls::Mode;
 use labrpc::Instant;
 
 const STAYS: &str = "a waiter stays during its try";

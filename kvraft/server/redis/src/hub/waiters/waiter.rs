@@ -9,7 +9,7 @@ use crate::internal_names::DEADLINES;
 use crate::mailbox::{OnceId, SharedMailbox, WaiterId};
 use kvraft::rsm::Stamp;
 use kvraft_store::Command;
-use kvraft_store::internal::calls::{Call, Mode};
+use kvraft_store::calls::{Call, Mode};
 use labgob::Bytes;
 use labrpc::Instant;
 use std::collections::BTreeSet;

@@ -7,12 +7,11 @@
 use super::placement::place;
 use super::plans::with_group;
 use super::{Admin, Error, ErrorKind, Overview, Transport};
-use crate::DATABASES;
 use crate::group::{GroupId, Layout, Plan, Standing};
 use crate::handover::Phase;
-use crate::internal::{SlotSize, limit_for_moves};
 use crate::sharding::message::Sizes;
 use crate::sharding::{Answer, Ask, Name, Survey};
+use crate::{DATABASES, SlotSize, limit_for_moves};
 use kvraft_engine::slots::{SLOTS, Slot, slot_of_database};
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -12,8 +12,8 @@
 
 use super::plans::with_group;
 use super::{Admin, Error, ErrorKind, NoReply, Overview, Transport};
+use crate::IndexProgress;
 use crate::group::{Group, GroupId, GroupOp, KEYS_AT_ONCE, Layout, Membership, Plan, Standing};
-use crate::internal::IndexProgress;
 use crate::sharding::mover::pace::Pace;
 use crate::sharding::{Answer, Ask, Reply, Request, Survey};
 use labrpc::Instant;

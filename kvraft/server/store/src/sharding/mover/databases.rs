@@ -10,8 +10,8 @@ use super::slots::ask;
 use super::transfer::{Next, ParcelSize, Transfer};
 use super::{BATCHES_PER_PARCEL, Mover, Work, ready};
 use crate::Store;
+use crate::group::copy::{Broken, Outgoing};
 use crate::group::{GroupId, GroupOp};
-use crate::internal::copy::{Broken, Outgoing};
 use kvraft_engine::slots::slot_of_database;
 use labrpc::{Context, Instant};
 

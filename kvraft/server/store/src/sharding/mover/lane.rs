@@ -3,9 +3,8 @@
 use super::own::Run;
 use super::transfer::Transfer;
 use crate::group::{GroupId, Refusal};
-use crate::internal::Receipt;
 use crate::sharding::encodings::Outcome;
-use crate::{Failure, Response, Store};
+use crate::{Failure, Receipt, Response, Store};
 use kvraft::rsm::{ClientId, Seq};
 use kvraft_engine::slots::slot_of_database;
 use labgob::Bytes;

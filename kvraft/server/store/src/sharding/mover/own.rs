@@ -1,9 +1,9 @@
 //! What a leader finds to do in its own replica.
 
 use crate::Store;
+use crate::group::copy;
 use crate::group::{GroupId, GroupOp, Membership, Standing};
 use crate::handover::Phase;
-use crate::internal::copy;
 use crate::sharding::view::{View, is_fulfilled};
 use kvraft_engine::slots::{BySlot, Slot, slot_of_database};
 use std::ops::Range;

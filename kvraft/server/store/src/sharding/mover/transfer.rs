@@ -1,9 +1,8 @@
 //! Decides how the copy of a database goes on. [`Outgoing`] makes its parcels.
 
-use crate::Store;
 use crate::group::GroupOp;
-use crate::internal::Receipt;
-use crate::internal::copy::Outgoing;
+use crate::group::copy::Outgoing;
+use crate::{Receipt, Store};
 use kvraft::rsm::Stamp;
 use labrpc::Instant;
 

@@ -8,7 +8,7 @@ use crate::draft::reply::{Done, Out, ensure};
 use crate::draft::words::{Options, integer, is, one_of};
 use crate::errors::{SYNTAX_ERROR, WRONG_TYPE};
 use kvraft_host::resp::parse_integer;
-use kvraft_store::internal::calls::Effect;
+use kvraft_store::calls::Effect;
 use labgob::Bytes;
 use std::ops::Range;
 

@@ -6,7 +6,7 @@ use super::id::Id;
 use super::layout::{Consumer, Delivery, Group, Path, Stream};
 use crate::draft::db::Db;
 use crate::draft::reply::Done;
-use kvraft_store::internal::calls::ROW_OVERHEAD;
+use kvraft_store::calls::ROW_OVERHEAD;
 use labgob::Bytes;
 
 /// An idle consumer's polls reach the log only when its last one there is this old.

@@ -18,7 +18,7 @@ use super::id::Id;
 use crate::commands::collections::places::Place;
 use crate::draft::db::{Db, Type};
 use crate::draft::reply::Done;
-use kvraft_store::internal::calls::Rows;
+use kvraft_store::calls::Rows;
 use labgob::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The methods of a server that belong to [`internal`](crate::internal).
+//! What the driver of a server can ask it.
 
 use super::Server;
 use super::parts::LOG_PER_STATE;

@@ -1,4 +1,4 @@
-//! The methods of a gateway that belong to [`internal`](crate::internal).
+//! What the driver of a gateway can ask and tell it, beside operations and messages.
 
 use super::stalls::StallCall;
 use super::{Cx, Gateway};

@@ -1,60 +1,12 @@
-//! What other packages of this workspace need from the store, beyond its public interface. All of
-//! it may change in any version. Only the encodings are fixed, because logs and messages have them.
-//!
-//! | user | what it needs |
-//! |---|---|
-//! | `kvraft-redis` | [`calls`], [`large`]; [`Access`] and [`MAX_DELETION`], to divide a pipeline; turns; [`DatabaseLimit`] |
-//! | `kvraft-groups` | [`Walk`], the results of a group's operations, sizes of slots, [`copy`] |
-//! | both | [`Pin`] |
-//!
-//! The same holds for the variants `Command::Call`, `Command::Done` and `Command::Large`, and for
-//! the hidden methods of `Command` at the end of `properties.rs`.
-
-pub use super::command::TimeOfDay;
-pub use super::group::op::{IndexProgress, Receipt, Walked, limit_for_moves};
-pub use super::group::pin::{Pin, PinRefusal, describe_route};
-pub use super::limited::DatabaseLimit;
-pub use super::policy::Policy;
-pub use super::properties::{Access, MAX_DELETION, Walk};
-pub use super::turns::ask_for_turn;
-pub use super::values::SlotSize;
-
-/// For how long a server keeps a [visit](kvraft_engine::Envelope::VISIT) waiting.
-pub const MAX_VISIT: Duration = Duration::from_secs(1);
-
-/// How a leader copies a database to another group: see `group/copy.rs`.
-pub mod copy {
-    pub use crate::group::copy::{
-        Broken, Outgoing, drop_unwanted_copy, revival, unfinished_revival,
-    };
-    pub use crate::values::MAX_BACKLOG;
-}
-
-/// The level and the ceiling of what exceeds the store's fixed limits: see `large.rs`.
-pub mod large {
-    pub use crate::large::{LEVEL, MAX_LARGE_VALUE, Sizes};
-}
-
-/// Commands that only the leader runs, their effects, and the draft on which they run.
-/// `calls.rs` explains the way of a call.
-pub mod calls {
-    pub use crate::calls::{
-        Call, Effect, LEVEL, MAX_NOTIFICATION_BYTES, Message, Mode, Notifications, Published,
-    };
-    pub use crate::offer::CallOffer;
-    pub use crate::rows::{Iter, ROW_OVERHEAD, Rows};
-    pub use crate::values::{Collection, Draft, Shape, Value, Victims};
-}
+//! What the server around a store can ask and tell it, beside commands.
 
 use super::calls::{ExecutorLink, Notifications};
 use super::group::{GroupId, Plan, UNANSWERED};
-use super::{Command, Response, Store, Values};
+use super::{Command, Response, SlotSize, Store, large};
 use kvraft::rsm::Stamp;
 use kvraft_engine::slots::{BySlot, SLOTS, Slot, slot_of_database};
 use labgob::Bytes;
-use labrpc::Rng;
 use std::ops::Range;
-use std::time::Duration;
 
 impl Store {
     /// Creates a [large](Self::large) store whose server executes calls. Other stores refuse them.
@@ -81,7 +33,7 @@ impl Store {
         !self.databases.is_empty()
     }
 
-    /// Returns the [live size](Values::live_size) of all databases.
+    /// Returns the [live size](crate::Values::live_size) of all databases.
     #[inline]
     pub fn live_size(&self) -> usize {
         if self.databases.is_empty() {
@@ -180,18 +132,5 @@ impl Store {
             slots[at].example = format!("(database {database})").as_str().into();
         }
         slots
-    }
-}
-
-impl Values {
-    /// Returns how many keys have hashes, lists or other collections, also if they have just
-    /// expired.
-    pub fn collections(&self) -> usize {
-        self.collections
-    }
-
-    /// Returns a key that may have expired, or `None` if there is none.
-    pub fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
-        self.draw_key(rng)
     }
 }
