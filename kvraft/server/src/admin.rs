@@ -29,7 +29,7 @@ pub(crate) mod one_store;
 pub(crate) mod operator;
 pub(crate) mod readiness;
 pub(crate) mod rest;
-mod retry;
+pub(crate) mod retry;
 mod store_admin;
 
 pub use change::Change;

@@ -137,8 +137,8 @@ pub mod reference {
 
     use crate::kvsrv_cluster::KvsrvImpl;
     use crate::store::group_cluster::{GroupLab, Order};
+    use kvraft_store::sharding::Condition;
     use kvraft_store::sharding::admin::ErrorKind;
-    use kvraft_store::sharding::internal::Condition;
     use labrpc::NodeId;
 
     /// Returns what `/health` of a server is made from, or `None` if the server is down.

@@ -1,7 +1,8 @@
 //! Carries the requests of the groups' [`Admin`](admin::Admin) to real servers.
 
 use super::client::{Client, Failure, Info, NO_REPLY, number, part};
-use super::operator::{Operator, Progress, Retry};
+use super::operator::{Operator, Progress};
+use super::retry::Retry;
 use kvraft_store::DATABASES;
 use kvraft_store::sharding::admin::{self, Error, ErrorKind, NoReply, Overview, Transport};
 use kvraft_store::sharding::{Reply, Request, Survey};

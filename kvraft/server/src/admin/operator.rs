@@ -1,8 +1,7 @@
 //! How a program or the command line reaches servers, and how long it waits for them.
 
-pub(crate) use super::retry::Retry;
-
 use super::client::{Answer, Client, Failure, State};
+use super::retry::Retry;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::thread;

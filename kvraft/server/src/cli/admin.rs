@@ -1,11 +1,10 @@
 //! Lets commands speak with the groups of a store, and writes plans for people.
 
-pub(crate) use crate::admin::links::{Admin, end_progress, finish, overview};
-pub(crate) use crate::admin::rest::{bytes_to_move, misplaced};
-
 use crate::access::Access;
-use crate::admin::operator::{Console, Operator, Retry};
-use crate::admin::{links, rest};
+use crate::admin::links::{self, Admin};
+use crate::admin::operator::{Console, Operator};
+use crate::admin::rest;
+use crate::admin::retry::Retry;
 use crate::cli::output::{Progress, warn};
 use kvraft_engine::slots::{Slot, slot_of_database};
 use kvraft_store::group::{GroupId, Layout, Plan};

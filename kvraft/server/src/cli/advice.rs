@@ -1,7 +1,6 @@
 //! Puts the errors of the operator's commands into words, with the options and commands that help.
 
-pub(crate) use crate::admin::client::advise as client;
-
+use crate::admin::client::advise;
 use kvraft_engine::{RefusalReason, WaitReason};
 use kvraft_host::operator::client::ClientError;
 use kvraft_host::operator::{AdminError, BackupError, Delay, Unusable};
@@ -28,7 +27,7 @@ pub(crate) fn admin(error: &AdminError) -> String {
 fn unusable(why: &Unusable) -> String {
     use ClientError::{NeedsPassword, TooManyClients, UsesTls};
     match why {
-        Unusable::Client(error @ (UsesTls | NeedsPassword | TooManyClients)) => client(error),
+        Unusable::Client(error @ (UsesTls | NeedsPassword | TooManyClients)) => advise(error),
         _ => why.to_string(),
     }
 }

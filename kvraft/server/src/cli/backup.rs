@@ -7,17 +7,20 @@ mod series;
 mod slots;
 
 use crate::access::Access;
-use crate::admin::links;
-use crate::admin::operator::Operator;
-use crate::cli::client::{
-    Answer, Client, Failure, HAS_LOST_GROUP, Info, Servers, Timeout, has_groups, is_same_cluster,
-    is_wiped_group, number, parse_info, role,
+use crate::admin::client::{
+    Answer, Client, Failure, HAS_LOST_GROUP, Info, has_groups, is_wiped_group, number, parse_info,
+    role,
 };
+use crate::admin::links;
+use crate::admin::one_store::is_same_cluster;
+use crate::admin::operator::Operator;
+use crate::cli::client::{Servers, Timeout};
 use crate::cli::output::{Progress, print_line, warn};
 use crate::cli::spool::{Spool, is_stream};
 use crate::cli::status::is_outdated;
 use crate::cli::{admin, advice};
-use crate::{GroupsWriter, verify_backup};
+use crate::groups::backup::GroupsWriter;
+use crate::verify_backup;
 use download::{Stop, repeat};
 use kvraft_host::operator::backup::create_backup;
 use kvraft_host::operator::client::ClientError;
@@ -239,7 +242,7 @@ fn save_groups(file: &mut File, known: &[String], backup: &Backup) -> Result<Sav
     let (access, timeout) = (&backup.servers.access, backup.timeout.time);
     let operator = Operator { timeout, ..admin::operator(access).map_err(Stop::Fail)? };
     let mut admin = links::connect(operator).map_err(Stop::Fail)?;
-    let overview = admin::overview(&mut admin, known).map_err(Stop::Wait)?;
+    let overview = links::overview(&mut admin, known).map_err(Stop::Wait)?;
     for group in overview.plan.living() {
         if let Some(Err(why)) = overview.surveys.get(&group.id) {
             return Err(Stop::Wait(format!("group {} doesn't answer: {why}", group.number)));

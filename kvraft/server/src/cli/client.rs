@@ -1,9 +1,7 @@
 //! The servers that a command asks, and the options by which all commands name them.
 
-pub(crate) use crate::admin::client::*;
-pub(crate) use crate::admin::one_store::{is_same_cluster, members};
-
 use crate::access::Access;
+use crate::admin::client::{Answer, Client, DEFAULT_SERVERS, Info, State};
 use crate::admin::one_store;
 use crate::cli::admin::operator;
 use crate::serve::words;
@@ -92,7 +90,7 @@ impl Servers {
     pub(crate) fn ask_leader(&self, info: &Info) -> Option<(Info, Client)> {
         let leader = info.get("leader_address").filter(|it| !it.is_empty())?;
         let answer = operator(&self.access).ok()?.ask(leader).ok()?;
-        is_same_cluster(info, &answer.0).then_some(answer)
+        one_store::is_same_cluster(info, &answer.0).then_some(answer)
     }
 
     pub(crate) fn compare<'a>(

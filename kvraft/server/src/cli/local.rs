@@ -4,9 +4,10 @@
 pub(crate) mod folders;
 
 use crate::access::Access;
+use crate::admin::client::{Client, Info, number, role};
+use crate::admin::links::{self, Admin, finish};
 use crate::admin::{Error, JoinOptions, choose_layout};
-use crate::cli::admin::{self, Admin, finish};
-use crate::cli::client::{Client, Info, number, role};
+use crate::cli::admin;
 use crate::cli::groups::{Databases, print_plan};
 use crate::cli::output::{print_line, warn};
 use crate::serve::{Record, on_stop};
@@ -207,7 +208,7 @@ fn join_all(
             finish(admin.join(groups[0], group))?;
         }
     }
-    admin::end_progress(&mut admin);
+    links::end_progress(&mut admin);
     // A single cluster serves its clients whether or not it answers this.
     let Ok(Some(overview)) = finish(admin.overview(groups[0])) else { return Ok(None) };
     for group in overview.plan.living().filter(|it| overview.membership(it.id).is_none()) {

@@ -1,9 +1,10 @@
 //! `kvraft add`, `remove`, `shrink` and `lead` change the membership of a cluster while it serves.
 
 use crate::access::Access;
+use crate::admin::client::{number, role};
 use crate::cli::admin::retry;
 use crate::cli::advice;
-use crate::cli::client::{Addresses, Servers, Timeout, number, parse_addresses, role};
+use crate::cli::client::{Addresses, Servers, Timeout, parse_addresses};
 use crate::cli::local::folders::{DEFAULT_DATA, NewServer, next_place};
 use crate::cli::output::print_line;
 use crate::cli::status::Roster;

@@ -4,8 +4,8 @@
 use crate::cli::output::{Progress, print_line};
 use crate::cli::spool::with_input;
 use crate::cli::transfer::backup::OneDatabase;
+use crate::groups::backup::{groups_in_backup, restore_group};
 use crate::serve::prepare_to_rejoin;
-use crate::{groups_in_backup, restore_group};
 use kvraft_host::operator::backup::{find_groups, states_in_backup};
 use kvraft_store::Store;
 use runtime::{fill_new_folder, internal::FolderState};

@@ -13,8 +13,10 @@ mod users;
 
 pub(crate) use roster::Roster;
 
-use crate::cli::admin::{self, Admin};
-use crate::cli::client::{Failure, Info, Servers, State, has_groups, number};
+use crate::admin::client::{Failure, Info, State, has_groups, number};
+use crate::admin::links::{self, Admin};
+use crate::cli::admin;
+use crate::cli::client::Servers;
 use crate::cli::output::{print_line, warn};
 use cluster::{Cluster, Earlier, Missing, TAKEN_FOR_GROUP};
 use groups::Groups;
@@ -111,7 +113,7 @@ impl Status {
             self.check_reads(&mut clusters, &[])?;
             return Ok((clusters, None));
         }
-        let overview = admin::overview(admin, &known)?;
+        let overview = links::overview(admin, &known)?;
         let servers = |list: &[String]| Servers::new(list.to_vec(), self.servers.access.clone());
         let ask = |group: &Group| {
             let mut cluster = self.ask(&servers(&group.servers), Some(group.number), memory)?;

@@ -4,7 +4,7 @@
 //! length, and the backup of one cluster.
 
 #[cfg(doc)]
-use crate::{BackupWriter, restore};
+use crate::restore;
 use kvraft_host::operator::backup::{
     SEVERAL_HEADER, cannot_restore, fill_folder, find_groups, is_restored, states_in_backup,
 };
@@ -15,23 +15,23 @@ use std::io::{self, Seek, SeekFrom, Write};
 use std::path::Path;
 
 /// Writes the backup of a store with groups.
-pub struct GroupsWriter<'a>(&'a mut File);
+pub(crate) struct GroupsWriter<'a>(&'a mut File);
 
 impl<'a> GroupsWriter<'a> {
     /// Begins a backup of this many groups.
     ///
     /// # Errors
     /// If the file can't be written.
-    pub fn new(file: &'a mut File, groups: usize) -> io::Result<Self> {
+    pub(crate) fn new(file: &'a mut File, groups: usize) -> io::Result<Self> {
         file.write_all(&[&SEVERAL_HEADER[..], &(groups as u64).to_le_bytes()].concat())?;
         Ok(Self(file))
     }
 
-    /// Adds a group. `write` appends its backup to the file, with a [`BackupWriter`].
+    /// Adds a group. `write` appends its backup to the file, with a `BackupWriter`.
     ///
     /// # Errors
     /// If `write` fails, or the file can't be written.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         number: u32,
         write: impl FnOnce(&mut File) -> io::Result<()>,
@@ -50,7 +50,7 @@ impl<'a> GroupsWriter<'a> {
 ///
 /// # Errors
 /// If the file can't be read, or is damaged.
-pub fn groups_in_backup(file: &Path) -> Result<Vec<u64>, String> {
+pub(crate) fn groups_in_backup(file: &Path) -> Result<Vec<u64>, String> {
     let groups = find_groups(file).map_err(cannot_restore(file))?;
     Ok(groups.into_iter().map(|(number, _)| number).collect())
 }
@@ -60,7 +60,7 @@ pub fn groups_in_backup(file: &Path) -> Result<Vec<u64>, String> {
 ///
 /// # Errors
 /// As [`restore`], and if the backup has no such group.
-pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), String> {
+pub(crate) fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), String> {
     let restore = || {
         let found = find_groups(file)?.into_iter().find(|(number, _)| *number == group);
         let (_, start) = found.ok_or_else(|| format!("it has no group {group}"))?;

@@ -2,8 +2,8 @@
 
 use crate::frontend::add;
 use kvraft_engine::{Config, Gateway};
-use kvraft_server::metrics::Published;
-use kvraft_server::{Connection, Figures, GatewayFrontend, RedisFrontend, Shared};
+use kvraft_host::{Figures, GatewayFrontend, Published};
+use kvraft_redis::{Connection, Shared};
 use kvraft_store::Store;
 use labrpc::{CrashPoint, Network, NodeId, Persister, World};
 use raft::Raft;
@@ -16,7 +16,7 @@ const STEP: Duration = Duration::from_millis(20);
 
 struct Cluster {
     world: World<Gateway<Store, Raft>>,
-    frontends: [RedisFrontend; 3],
+    frontends: [GatewayFrontend<Connection>; 3],
     clients: usize,
 }
 

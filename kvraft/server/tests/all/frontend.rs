@@ -1,10 +1,9 @@
 //! The frontend with a real gateway, in the simulator.
 
 use kvraft_engine::{Config, Gateway, Once, Server};
-use kvraft_server::metrics::Published;
-use kvraft_server::{
-    Connection, Figures, GatewayFrontend, Protocol, RedisFrontend, Shared, TextProtocol,
-};
+use kvraft_host::{Figures, GatewayFrontend, Published};
+use kvraft_redis::{Connection, Shared};
+use kvraft_server::{Protocol, TextProtocol};
 use kvraft_store::{Command, Store};
 use labrpc::{Disk, Network, NodeId, Process, World};
 use raft::{InstallSnapshot, LogId, Raft, Term};
@@ -15,7 +14,7 @@ use std::time::Duration;
 type Servers = World<Gateway<Store, Raft>>;
 
 /// Starts the first of these servers. Returns it with its frontend, to which client 0 is connected.
-pub fn start(servers: &[NodeId]) -> (Servers, RedisFrontend) {
+pub fn start(servers: &[NodeId]) -> (Servers, GatewayFrontend<Connection>) {
     let mut world = World::new(1, Network::reliable());
     add(&mut world, servers, Config::default());
     (world, frontend())
@@ -30,7 +29,7 @@ pub fn add(world: &mut Servers, servers: &[NodeId], config: Config) {
     });
 }
 
-fn frontend() -> RedisFrontend {
+fn frontend() -> GatewayFrontend<Connection> {
     let shared = Shared::new(None, 0);
     connect(move || Connection::new(&shared))
 }
@@ -71,7 +70,7 @@ fn a_new_client_never_gets_an_answer_of_its_predecessor() {
     let id = NodeId::new(0);
     let (mut world, mut frontend) = start(&[id]);
     world.run_for(Duration::from_secs(2)); // it becomes the leader
-    let mut advance = |frontend: &mut RedisFrontend| {
+    let mut advance = |frontend: &mut GatewayFrontend<Connection>| {
         world.poke(id, |gateway, cx| frontend.advance(gateway, cx, &Status::default())).unwrap();
         world.run_for(Duration::from_secs(1));
     };

@@ -3,7 +3,8 @@
 use crate::answers::{command, show};
 use crate::server::{Node, Server};
 use allocation_counter::measure;
-use kvraft_server::{Connection, NoAnswer, Protocol, Shared};
+use kvraft_redis::{Connection, Shared};
+use kvraft_server::{NoAnswer, Protocol};
 use kvraft_store::{Command, MAX_COMMAND, MAX_KEY, MAX_VALUE, Response};
 use proptest::prelude::*;
 

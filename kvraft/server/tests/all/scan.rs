@@ -1,7 +1,8 @@
 //! Several clients that scan at the same time.
 
 use crate::server::{Node, Server};
-use kvraft_server::{Protocol, Shared};
+use kvraft_redis::Shared;
+use kvraft_server::Protocol;
 
 /// Returns the cursor of an answer such as `*["7", *["a", "b"]]`.
 fn cursor(answer: &str) -> &str {

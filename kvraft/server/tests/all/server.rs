@@ -1,7 +1,8 @@
 //! A server with one client, whose store answers at once.
 
 use crate::answers::show;
-use kvraft_server::{Connection, NodeInfo, Protocol, Shared};
+use kvraft_redis::{Connection, Shared};
+use kvraft_server::{NodeInfo, Protocol};
 use kvraft_store::{Command, Values};
 use std::rc::Rc;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use crate::machine::{KillOnDrop, Machine, start_new, stop, succeeds, wait_for};
 use kvraft_engine::{Hosted, Once};
-use kvraft_server::BackupWriter;
+use kvraft_host::operator::backup::BackupWriter;
 use kvraft_store::Store;
 use std::fs::File;
 use std::process::Child;

@@ -2,7 +2,7 @@
 //!
 //! A backup names no store, and to measure its databases would need as much memory as a server.
 
-use crate::cli::client::{Info, keys_by_database, part};
+use crate::admin::client::{Info, keys_by_database, part};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};

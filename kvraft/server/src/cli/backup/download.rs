@@ -1,10 +1,9 @@
 //! Copies the snapshot of a server into a backup, and begins again if that server fails.
 
-use crate::BackupWriter;
+use crate::admin::client::{Client, Failure, Info, advise, has_groups, number};
 use crate::cli::admin::retry;
-use crate::cli::advice;
-use crate::cli::client::{Client, Failure, Info, has_groups, number};
 use kvraft_engine::OfflineState;
+use kvraft_host::operator::backup::BackupWriter;
 use kvraft_host::operator::client::ClientError;
 use kvraft_store::{Store, large};
 use runtime::internal::began_after_0_4;
@@ -36,7 +35,7 @@ impl From<io::Error> for Stop {
 impl From<ClientError> for Stop {
     fn from(error: ClientError) -> Self {
         if error.is_refusal() {
-            return Self::Fail(advice::client(&error));
+            return Self::Fail(advise(&error));
         }
         Self::Wait(Failure::of(error).into())
     }

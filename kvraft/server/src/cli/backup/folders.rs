@@ -1,7 +1,7 @@
 //! `kvraft backup --folder` saves a store from the data directories of its stopped servers.
 
 use super::slots::{self, Settlement};
-use crate::GroupsWriter;
+use crate::groups::backup::GroupsWriter;
 use kvraft_engine::OfflineState;
 use kvraft_host::operator::{
     BackupError, BackupReport, LatestDataDir, OnLoss, check_losses, empty_report,

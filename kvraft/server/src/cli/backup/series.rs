@@ -1,7 +1,7 @@
 //! A directory with the latest backups of a store, whose names tell their times.
 
 use super::catalog::{self, Catalog, Entry, FILE_BYTES, Sizes};
-use crate::cli::client::Info;
+use crate::admin::client::Info;
 use crate::cli::output::{print_line, warn};
 use kvraft_host::operator::backup::finished_name;
 use runtime::internal::FolderLock;

@@ -2,7 +2,8 @@
 
 use super::roster::{Member, Roster, find_leader, infos, obstacles, show};
 use super::{is_outdated, names, scripts};
-use crate::cli::client::{Failure, Info, Servers, State, has_groups, is_cut_off, number, role};
+use crate::admin::client::{Failure, Info, State, has_groups, is_cut_off, number, role};
+use crate::cli::client::Servers;
 use std::collections::BTreeSet;
 
 const OUTDATED: &str = "it gets no new data until its program is updated";
@@ -397,7 +398,7 @@ mod tests {
     /// Returns a cluster of which only the leader was asked. `fields` are added to its `INFO`.
     fn led_with(fields: &str) -> Cluster {
         let text = format!("server_id:1\nleader_id:1\nlearner:0\n{fields}");
-        let leader = crate::cli::client::parse_info(text.as_bytes());
+        let leader = crate::admin::client::parse_info(text.as_bytes());
         Cluster {
             group: None,
             states: vec![("a:1".into(), Ok(leader.clone()))],

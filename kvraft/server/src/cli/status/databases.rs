@@ -2,8 +2,8 @@
 
 use super::cluster::Cluster;
 use super::roster::infos;
+use crate::admin::client::{Info, keys_by_database, number, part, role};
 use crate::cli::admin::planned_group;
-use crate::cli::client::{Info, keys_by_database, number, part, role};
 use crate::cli::output::print_line;
 use kvraft_store::group::{Layout, Plan};
 use serde::Serialize;

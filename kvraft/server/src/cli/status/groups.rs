@@ -1,8 +1,8 @@
 //! What `kvraft status` shows of the groups of a store.
 
-use crate::cli::admin::{
-    self, Admin, bytes_to_move, misplaced, planned_group, show_slots, target_slots,
-};
+use crate::admin::links::{self, Admin};
+use crate::admin::rest::{bytes_to_move, misplaced};
+use crate::cli::admin::{planned_group, show_slots, target_slots};
 use crate::cli::output::print_line;
 use kvraft_store::DATABASES;
 use kvraft_store::group::{Group, Layout, Standing};
@@ -69,10 +69,10 @@ impl Groups {
         };
         let mut before = 0;
         if is_moving(&overview) {
-            before = bytes_to_move(&admin::overview(admin, servers)?);
+            before = bytes_to_move(&links::overview(admin, servers)?);
             #[expect(clippy::disallowed_methods, reason = "this program waits for others")]
             std::thread::sleep(SAMPLE);
-            overview = admin::overview(admin, servers)?;
+            overview = links::overview(admin, servers)?;
         }
         let moves = is_moving(&overview).then(|| {
             let bytes = bytes_to_move(&overview);

@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use super::roster::infos;
-use crate::cli::client::{Info, number, part, role};
+use crate::admin::client::{Info, number, part, role};
 use crate::cli::output::warn;
 use kvraft_store::DATABASES;
 

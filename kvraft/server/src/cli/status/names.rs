@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, Missing};
 use super::roster::{Roster, infos};
-use crate::cli::client::{Failure, Info, State, has_groups, number};
+use crate::admin::client::{Failure, Info, State, has_groups, number};
 use runtime::Lookup;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

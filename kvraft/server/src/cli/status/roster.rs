@@ -1,6 +1,7 @@
 //! The membership of a cluster, as its servers show it in `INFO`.
 
-use crate::cli::client::{Failure, Info, Servers, State, number, role};
+use crate::admin::client::{Failure, Info, State, number, role};
+use crate::cli::client::Servers;
 use kvraft_engine::is_same_address;
 use std::fmt;
 

@@ -1,6 +1,7 @@
 //! Tells a server that runs a long script from one that hangs.
 
-use crate::cli::client::{Client, Failure, NO_REPLY, Servers, State, parse_info};
+use crate::admin::client::{Client, Failure, NO_REPLY, State, parse_info};
+use crate::cli::client::Servers;
 
 const BUSY: &str = "busy: ";
 

@@ -1,6 +1,6 @@
 //! The largest slots of a store, for `kvraft status --slots`.
 
-use crate::cli::admin::{Admin, finish};
+use crate::admin::links::{Admin, finish};
 use crate::cli::output::{print_line, warn};
 use kvraft_store::handover::Phase;
 use kvraft_store::sharding::admin::Overview;

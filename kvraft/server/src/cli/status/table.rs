@@ -1,7 +1,7 @@
 //! The servers in `kvraft status`.
 
 use super::cluster::Cluster;
-use crate::cli::client::{Failure, Info, is_cut_off, number, role};
+use crate::admin::client::{Failure, Info, is_cut_off, number, role};
 use crate::cli::output::print_line;
 use serde::Serialize;
 
@@ -79,7 +79,7 @@ impl<'a> Figures<'a> {
     fn new(info: &'a Info, commit: u64) -> Self {
         let field = |key: &str| number(info, key).unwrap_or_default();
         let applied_index = field("applied_index");
-        // In version 0.4.0, a follower names its last leader until there is a new one.
+        // A follower that is cut off may still name its last leader.
         let role = if role(info) == "follower" && is_cut_off(info) { "?" } else { role(info) };
         Self {
             role,

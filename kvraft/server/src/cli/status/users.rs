@@ -3,7 +3,8 @@
 
 use super::cluster::Cluster;
 use crate::access::Access;
-use crate::cli::client::{Servers, number, parse_info};
+use crate::admin::client::{number, parse_info};
+use crate::cli::client::Servers;
 use std::collections::BTreeMap;
 
 /// Returns a sentence for each problem.

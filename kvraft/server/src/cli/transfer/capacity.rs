@@ -7,8 +7,10 @@ use super::address::Address;
 use super::target::{RECEIPT_BYTES, Target, max_value};
 use super::wire::{command, exchange};
 use crate::access::Access;
+use crate::admin::client::{Info, has_groups, number, part, role};
+use crate::admin::links;
+use crate::admin::one_store::{is_same_cluster, members};
 use crate::cli::admin;
-use crate::cli::client::{Info, has_groups, is_same_cluster, members, number, part, role};
 use kvraft_engine::slots::{BySlot, slot_of_database};
 use kvraft_store::MAX_VALUE;
 use std::collections::BTreeMap;
@@ -182,7 +184,7 @@ impl Capacity {
             }
             return Ok(Self::of_cluster(by_id.into_values().collect()));
         }
-        let plan = admin::overview(&mut admin::connect(access)?, &named)?.plan;
+        let plan = links::overview(&mut admin::connect(access)?, &named)?.plan;
         let mut groups = BTreeMap::new();
         for group in plan.living() {
             let servers = group.servers.iter().filter_map(|it| Server::ask(it, access));

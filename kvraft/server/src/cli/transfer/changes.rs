@@ -4,7 +4,7 @@
 //! it, and some providers hide it. Then the calls of commands decide. They can't decide alone,
 //! because a write such as `LPOP` may change nothing.
 
-use crate::cli::client::{Info, number, part};
+use crate::admin::client::{Info, number, part};
 
 /// Commands that change data whenever they succeed, or nearly.
 const SURE_WRITES: &str = "append decr decrby flushall flushdb getset hincrby hincrbyfloat hmset \
@@ -125,7 +125,7 @@ impl Counters {
 fn writes_are_told_from_saves_and_expiries() {
     let counters = |text: &str| {
         let text = text.replace("dirty", "rdb_changes_since_last_save").replace(' ', "\n");
-        let info = crate::cli::client::parse_info(text.replace('+', "cmdstat_").as_bytes());
+        let info = crate::admin::client::parse_info(text.replace('+', "cmdstat_").as_bytes());
         let (calls, info) = info.into_iter().partition(|it| it.0.starts_with("cmdstat_"));
         Counters { info, calls }
     };

@@ -4,7 +4,7 @@ use super::copy::Copier;
 use super::source::Source;
 use super::target::Target;
 use super::wire::command;
-use crate::cli::client::{has_groups, keys_by_database};
+use crate::admin::client::{has_groups, keys_by_database};
 use crate::cli::output::warn;
 use kvraft_host::resp::ErrorReply;
 use kvraft_store::DATABASES;

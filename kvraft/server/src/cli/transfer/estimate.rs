@@ -11,7 +11,7 @@ use super::source::Source;
 use super::tally::Tally;
 use super::target::Target;
 use crate::access::Access;
-use crate::cli::client::number;
+use crate::admin::client::number;
 use crate::cli::output::{print_line, warn};
 
 /// The keys count less than this many times Redis's memory, even in compressed lists of one letter.

@@ -5,9 +5,8 @@ use super::address::Address;
 use super::databases::Selected;
 use super::direction::Direction;
 use super::wire::{Command, Reply, command, exchange, size};
-use crate::admin::operator::Retry;
-use crate::cli::advice;
-use crate::cli::client::Failure;
+use crate::admin::client::{Failure, advise};
+use crate::admin::retry::Retry;
 use crate::cli::output::warn;
 use kvraft_host::operator::client::{Client, ClientError};
 use kvraft_host::resp::ErrorReply;
@@ -122,11 +121,7 @@ impl Link {
                     if hangs && self.client.is_some() && commands.iter().any(|it| it[0] == b"SET") {
                         self.hung.push(server.clone());
                     }
-                    if error.is_refusal() {
-                        advice::client(&error)
-                    } else {
-                        Failure::of(error).into()
-                    }
+                    if error.is_refusal() { advise(&error) } else { Failure::of(error).into() }
                 }
             };
             self.client = None;

@@ -15,7 +15,7 @@
 //!   the source can evict keys, the import leaves out collections that don't fit into one reply,
 //!   unless the user gives `--free-memory`.
 
-use crate::cli::client::{Info, number};
+use crate::admin::client::{Info, number};
 
 /// The settings that matter, for `CONFIG GET`.
 pub(crate) const SETTINGS: [&str; 6] = [
@@ -200,7 +200,7 @@ impl Memory {
 
 #[test]
 fn the_lowest_limit_decides() {
-    use crate::cli::client::parse_info;
+    use crate::admin::client::parse_info;
     let used = "maxmemory:9000000\nused_memory:6000000\n";
     for (info, settings, free) in [
         (used, "", 3_000_000),

@@ -18,7 +18,7 @@ use super::report::{DELETED_ENTRY, TransferReport};
 use super::tally::{Tally, adds_rows};
 use super::warnings::has_all_slots;
 use super::wire::{Command, Reply, command, size};
-use crate::cli::client::{Info, check_version, has_groups, keys_by_database, number};
+use crate::admin::client::{Info, check_version, has_groups, keys_by_database, number};
 use kvraft_host::resp::ErrorReply;
 use kvraft_store::{DATABASES, MAX_KEY, MAX_VALUE};
 use std::collections::{BTreeMap, BTreeSet};

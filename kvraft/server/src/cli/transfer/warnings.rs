@@ -3,7 +3,7 @@
 use super::changes::{Counters, Writes};
 use super::source::Source;
 use super::wire::command;
-use crate::cli::client::{Info, number, part};
+use crate::admin::client::{Info, number, part};
 
 const IMPORT_AGAIN: &str = "Stop its clients, and import again into an empty cluster.";
 
@@ -120,7 +120,7 @@ fn only_the_owner_of_all_slots_and_its_replicas_have_all_keys() {
 
 #[test]
 fn a_move_is_not_reported_as_writes() {
-    let info = |text: &str| crate::cli::client::parse_info(text.as_bytes());
+    let info = |text: &str| crate::admin::client::parse_info(text.as_bytes());
     let after = info("master_repl_offset:9\nplan_version:2");
     for (before, expected) in [
         ("master_repl_offset:1\nplan_version:1", "moved data"),

@@ -1,6 +1,6 @@
 //! Pipelines of commands with any bytes, and their nested replies.
 
-use crate::cli::client::{Info, parse_info};
+use crate::admin::client::{Info, parse_info};
 use kvraft_host::operator::client::{CLOSED, Client};
 use kvraft_host::resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, read_reply};
 use std::io::{self, BufRead, ErrorKind, Write};

@@ -2,7 +2,7 @@
 
 use crate::groups::expect_soon;
 use crate::machine::{Machine, fails, program, program_after, start, start_new, stop, succeeds};
-use kvraft_server::BackupWriter;
+use kvraft_host::operator::backup::BackupWriter;
 use std::fs;
 use std::process::Command;
 use support::deadline;

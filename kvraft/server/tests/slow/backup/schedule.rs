@@ -1,6 +1,7 @@
 //! Backups that a timer makes: series, pipes, their verification and their age.
 
 use crate::machine::{KillOnDrop, Machine, fails, program, start_new, stop, succeeds, wait_for};
+use kvraft_host::operator::backup::BackupWriter;
 use std::fs::{self, File};
 use std::process::Stdio;
 
@@ -125,7 +126,7 @@ fn verify_refuses_each_changed_byte_and_each_cut() {
         }
     }
 
-    let mut writer = kvraft_server::BackupWriter::new(File::create(&damaged).unwrap(), 7).unwrap();
+    let mut writer = BackupWriter::new(File::create(&damaged).unwrap(), 7).unwrap();
     writer.add(b"the state of another service").unwrap();
     writer.finish().unwrap();
     fails(&format!("verify {damaged}"), "its checksum is right, but");

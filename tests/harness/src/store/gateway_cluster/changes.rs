@@ -95,7 +95,7 @@ impl GatewayLab {
         Ok(())
     }
 
-    /// Lets a server ignore all messages about the list, as version 0.3.0 does. Its Raft still takes lists.
+    /// Lets a server ignore all messages about the list. Its Raft still takes lists.
     pub fn set_ignorant(&self, server: Option<NodeId>) {
         self.cluster().0.shared.borrow_mut().ignorant = server;
     }

@@ -2,9 +2,9 @@
 
 use super::share::Share;
 use crate::access::Access;
+use crate::admin::client::has_groups;
 use crate::admin::{links, operator::Operator};
 use crate::cli::admin;
-use crate::cli::client::has_groups;
 use crate::cli::output::warn;
 use crate::cli::transfer::Direction;
 use crate::cli::transfer::address::Address;

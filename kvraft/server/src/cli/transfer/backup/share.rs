@@ -1,5 +1,6 @@
 //! Takes one database out of a backup, and serves it on this machine.
 
+use crate::Running;
 use crate::cli::output::Progress;
 use crate::cli::spool::Spool;
 use crate::cli::transfer::Direction;
@@ -7,12 +8,11 @@ use crate::cli::transfer::address::Address;
 use crate::cli::transfer::link::Link;
 use crate::cli::transfer::source::Source;
 use crate::serve::Serve;
-use crate::{BackupWriter, Running};
 use clap::Parser;
 use kvraft_engine::OfflineState;
 use kvraft_engine::slots::{SLOTS, slot_of};
 use kvraft_host::client_name;
-use kvraft_host::operator::backup::states_in_backup;
+use kvraft_host::operator::backup::{BackupWriter, states_in_backup};
 use kvraft_store::{OVERHEAD, Store};
 use labrpc::private_file;
 use std::collections::BTreeSet;
