@@ -1,7 +1,6 @@
 //! Why a membership change is refused, or isn't done yet.
 //!
-//! Servers and command lines of version 0.4.0 take a reason for a sentence, and print it. So the
-//! encoding of a reason, in messages and in recordings, is that sentence, and **the sentences in
+//! The encoding of a reason, in messages and in recordings, is its sentence. So **the sentences in
 //! this file never change**. A program that wants other words matches on the variant.
 //!
 //! To decode a sentence, this file builds each variant from the numbers in the sentence, and takes
@@ -15,7 +14,7 @@ use std::fmt;
 const FIXED_ADDRESSES: &str =
     "a group keeps its addresses, and only replaces a server by one at the same address";
 
-/// Follows [`FIXED_ADDRESSES`] in the encoding, because version 0.4.0 adds no advice of its own.
+/// Follows [`FIXED_ADDRESSES`] in the encoding.
 const FIXED_ADDRESSES_END: &str =
     ". To take it to other machines, use 'kvraft join' and 'kvraft leave'";
 

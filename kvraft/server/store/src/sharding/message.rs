@@ -37,8 +37,7 @@ pub enum Ask {
     /// Try for some seconds whether this group has a majority or a server that may be loading, over
     /// the links that the server has.
     Probe(GroupId),
-    /// Tell how much the replica has, and how much it can take. Version 0.3.0 closes the link
-    /// instead.
+    /// Tell how much the replica has, and how much it can take.
     Sizes {
         /// Whether the answer has the size of each slot.
         with_slots: bool,

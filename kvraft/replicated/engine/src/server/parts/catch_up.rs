@@ -3,8 +3,7 @@
 //! A server catches up while it fetches a snapshot, and after it has lacked committed entries for a
 //! second. It then sends a [`CatchUpNotice`] each second to the leader and to the source of its snapshot.
 //! The leader passes the notice on to the other voters, because a new server doesn't know them yet.
-//! [`retention`](super::retention) says what the receivers do. Servers of version 0.4.0 ignore
-//! notices.
+//! [`retention`](super::retention) says what the receivers do.
 
 use super::Work;
 use crate::envelope::Envelope;
