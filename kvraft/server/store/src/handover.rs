@@ -8,7 +8,7 @@
 //! 3. After the confirmation, the old owner deletes its copy: [`Place::may_drop`].
 //!
 //! ```
-//! use crate::handover::{Install, Phase, Place};
+//! use kvraft_store::handover::{Install, Phase, Place};
 //!
 //! assert_eq!(Place { number: 3, phase: None }.on_install(7), Install::New);
 //! assert_eq!(Place { number: 7, phase: Some(Phase::Serving) }.on_install(7), Install::Repeated);

@@ -35,7 +35,7 @@ const RETAINED_ARGUMENTS: usize = 64;
 /// largest size of a command limits it.
 ///
 /// ```
-/// # use crate::resp::{Parsed, Parser};
+/// # use kvraft_host::resp::{Parsed, Parser};
 /// let mut parser = Parser::default();
 /// parser.receive(b"*2\r\n$3\r\nGET\r\n$1");
 /// assert!(matches!(parser.peek(true, 1000), Ok(Parsed::Incomplete)));
@@ -395,7 +395,7 @@ fn parse_length(line: &[u8]) -> Result<Option<(Option<i64>, usize)>, ()> {
 /// Parses a decimal number. As in Redis, leading zeros, spaces and plus signs are not allowed.
 ///
 /// ```
-/// # use crate::resp::parse_integer;
+/// # use kvraft_host::resp::parse_integer;
 /// assert_eq!(parse_integer(b"-12"), Some(-12));
 /// assert_eq!(parse_integer(b"012"), None);
 /// ```
