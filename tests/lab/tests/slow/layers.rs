@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The packages whose `lib.rs` has a table of their layers.
-const LAYERED: [&str; 3] = ["kvraft/replicated/host", "kvraft/server/redis", "kvraft/resp"];
+const LAYERED: [&str; 2] = ["kvraft/replicated/host", "kvraft/server/redis"];
 
 /// How many files of a package may all reach each other through imports.
 const MAX_CIRCLE: usize = 10;
@@ -20,7 +20,6 @@ const LARGE_CIRCLES: &[(&str, usize)] = &[
     ("labrpc/runtime", 56),
     ("kvraft/replicated/engine", 37),
     ("kvraft/server/store", 37),
-    ("kvraft/groups", 14),
     ("kvraft/replicated", 13),
     ("kvraft/server", 13),
     ("tests/linearizability", 14),
@@ -31,7 +30,7 @@ const LARGE_CIRCLES: &[(&str, usize)] = &[
 
 /// The file of each watched type, the start of its definition, and its most items or fields.
 const MAX_MEMBERS: &[(&str, &str, usize)] = &[
-    ("kvraft/replicated/engine/src/hosted.rs", "pub trait Service:", 29),
+    ("kvraft/src/rsm/service.rs", "pub trait Service:", 29),
     ("kvraft/replicated/engine/src/server.rs", "pub struct Server<", 27),
     ("kvraft/server/redis/src/connection.rs", "pub struct Connection ", 24),
     ("raft/src/consensus.rs", "pub trait Consensus", 34),
@@ -67,7 +66,13 @@ fn read_sources(folder: &Path, parent: &[String], sources: &mut BTreeMap<Module,
         let name = path.file_stem().expect("it has a name").to_string_lossy().into_owned();
         let is_root = name == "lib"
             || (name == "main" && parent.is_empty() && !folder.join("lib.rs").exists());
-        let module = if is_root { Vec::new() } else { [parent, &[name]].concat() };
+        let module = if is_root {
+            Vec::new()
+        } else if name == "mod" {
+            parent.to_vec()
+        } else {
+            [parent, &[name]].concat()
+        };
         if path.is_dir() {
             read_sources(&path, &module, sources);
         } else if path.extension().is_some_and(|it| it == "rs") {
