@@ -9,10 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+const ENGINE: &str = "kvraft/replicated/engine/";
+const STORE: &str = "kvraft/server/store/";
+
 /// A known bug that this program plants in a copy of the workspace.
 #[derive(Clone, Debug)]
 pub(crate) struct Bug {
-    /// The package that the patch changes, which is also the name of the folder.
+    /// The name of the bug's folder, which usually is the package that the patch changes.
     pub package: String,
     /// The name of the bug's file, without `.patch`.
     pub id: String,
@@ -130,17 +133,31 @@ impl Bug {
         !self.tests.is_empty() && self.expects.iter().eq(self.tests.iter().map(|test| &test.name))
     }
 
+    /// Returns whether the bug is in the engine of real servers or in the store. The labs' solutions
+    /// contain neither, so lab 3's scenarios and random cases must run on the engine.
+    pub(crate) fn needs_engine(&self) -> bool {
+        self.changes(ENGINE) || self.changes(STORE)
+    }
+
+    /// Returns whether the bug is in lab 3's server, which real servers don't contain.
+    pub(crate) fn is_in_lab_server(&self) -> bool {
+        self.changes("kvraft/src/rsm/server")
+    }
+
+    fn changes(&self, prefix: &str) -> bool {
+        self.files.iter().any(|file| file.starts_with(prefix))
+    }
+
     /// Returns the packages whose tests look for the bug. Those of `kvraft-server` run the servers
-    /// of `replicated`, and `kvraft` has the integration tests of the packages that it re-exports.
+    /// of `replicated`, and `kvraft-store` has the integration tests of the engine.
     pub(crate) fn tested_packages(&self) -> Vec<&str> {
-        let mut packages =
-            vec![if self.package == "replicated" { "kvraft-server" } else { &self.package }];
-        for (folder, package) in
-            [("kvraft/replicated/engine/", "kvraft-rsm"), ("kvraft/server/store/", "kvraft-store")]
-        {
-            if self.files.iter().any(|file| file.starts_with(folder)) {
-                packages.push(package);
-            }
+        let mut packages = vec![match self.package.as_str() {
+            "replicated" => "kvraft-server",
+            _ if self.needs_engine() => "kvraft-store",
+            package => package,
+        }];
+        if self.changes(ENGINE) {
+            packages.push("kvraft-engine");
         }
         packages
     }
@@ -218,14 +235,15 @@ impl Bug {
 }
 
 fn is_for_groups(file: &str) -> bool {
-    file.starts_with("kvraft/server/store/src/group") || file.starts_with("kvraft/groups")
+    let Some(file) = file.strip_prefix(STORE) else { return false };
+    file.starts_with("src/group") || file.starts_with("src/sharding")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::catalogue;
     use crate::tree::apply;
-    use scenarios::catalogue::Catalogue;
 
     /// Returns the text of a file, or of all files in a folder.
     fn sources(path: &Path) -> String {
@@ -236,9 +254,31 @@ mod tests {
         }
     }
 
+    /// Returns the text of the test program that should contain a test.
+    fn test_sources(test: &DirectedTest) -> String {
+        let folder = workspace().join(match test.package.as_str() {
+            "kvraft-store" => STORE,
+            "kvraft-redis" => "kvraft/server/redis",
+            "kvraft-server" => "kvraft/server",
+            "redis" => "kvraft/server/fuzz",
+            "replicated" => "kvraft/replicated",
+            "scenarios" => "tests/scenarios",
+            package => package,
+        });
+        let program = match test.target.as_str() {
+            // Lab 3 and the engine share these scripts.
+            _ if test.name.starts_with("scripts::any_server::") => {
+                workspace().join("kvraft/tests/all/server_runner")
+            }
+            "lib" => folder.join("src"),
+            target => folder.join("tests").join(target),
+        };
+        sources(&program.with_extension("rs")) + &sources(&program)
+    }
+
     #[test]
     fn every_patch_applies_and_its_header_names_what_exists() {
-        let catalogue = Catalogue::reference();
+        let (reference, engine) = (catalogue(false), catalogue(true));
         let properties = sources(&workspace().join("tests/harness/src"))
             + &sources(&workspace().join("tests/scenarios/src"));
         let mut wrong = Vec::new();
@@ -250,6 +290,8 @@ mod tests {
             };
             let applied = apply(workspace(), &bug.path, &["--check"]).map_err(|it| it.to_string());
             check(applied.is_ok(), format!("{applied:?}"));
+            let is_in_lab4 = level(&bug.package) > 1;
+            check(!(is_in_lab4 && bug.needs_engine()), "lab 4 doesn't contain this code".into());
             for expected in &bug.expects {
                 let is_there = if let Some(folder) = package_folder(&bug.package) {
                     // A macro makes some of the tests from a list of names.
@@ -265,19 +307,11 @@ mod tests {
             }
             for subject in &bug.scenarios {
                 let Subject::Scenario(name, _) = subject else { continue };
-                check(catalogue.find(name).is_some(), format!("there is no scenario `{name}`"));
+                let case = if bug.needs_engine() { &engine } else { &reference }.find(name);
+                check(case.is_some(), format!("no scenario `{name}` runs the changed code"));
             }
             for test in &bug.tests {
-                let places = ["", "tests", "kvraft"]
-                    .map(|it| workspace().join(it).join(test.package.replace('-', "/")));
-                let program = if test.target == "lib" {
-                    "src".into()
-                } else {
-                    format!("tests/{}", test.target)
-                };
-                let programs = places.map(|it| it.join(&program));
-                let read = |path: PathBuf| sources(&path.with_extension("rs")) + &sources(&path);
-                let text = programs.map(read).concat();
+                let text = test_sources(test);
                 let function = test.name.rsplit("::").next().unwrap();
                 check(text.contains(function), format!("there is no test `{}`", test.name));
             }
@@ -303,13 +337,18 @@ mod tests {
             let text = format!("title: t\nbreaks: b\nsource: s\nexpects: p\n--- a\n+++ b/{file}\n");
             Bug::parse(Path::new("bugs/kvraft/m.patch"), &text).unwrap()
         };
-        assert_eq!(
-            changing("kvraft/replicated/engine/src/lib.rs").tested_packages(),
-            ["kvraft", "kvraft-rsm"]
-        );
-        let bug = changing("kvraft/server/store/src/group/plan.rs");
-        assert_eq!(bug.tested_packages(), ["kvraft", "kvraft-store"]);
-        assert!(bug.only_groups);
+        let bug = changing("kvraft/replicated/engine/src/lib.rs");
+        assert_eq!(bug.tested_packages(), ["kvraft-store", "kvraft-engine"]);
+        assert!(bug.needs_engine() && !bug.only_groups);
+        for file in ["group/plan.rs", "sharding/router.rs"] {
+            let bug = changing(&format!("kvraft/server/store/src/{file}"));
+            assert_eq!(bug.tested_packages(), ["kvraft-store"]);
+            assert!(bug.needs_engine() && bug.only_groups);
+        }
+        let bug = changing("kvraft/src/rsm/server/reads.rs");
+        assert_eq!(bug.tested_packages(), ["kvraft"]);
+        assert!(bug.is_in_lab_server() && !bug.needs_engine());
+        assert!(!changing("kvraft/src/rsm/session.rs").is_in_lab_server());
     }
 
     #[test]

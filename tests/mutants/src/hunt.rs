@@ -2,10 +2,9 @@
 
 use crate::AnyError;
 use crate::bug::{Bug, level};
-use crate::run::{Outcome, Runs, Subject};
+use crate::run::{Outcome, Runs, Subject, catalogue};
 use crate::tree::{PackageTests, TEST_LIMITS, Tree};
 use process::child::{End, Limits, communicate, limited};
-use scenarios::catalogue::Catalogue;
 use scenarios::fuzz::{self, System};
 use scenarios::store::suites::groups;
 use scenarios::suites::kvsrv;
@@ -95,7 +94,7 @@ impl Finding {
         if self.is_expected() || (self.caught.is_some() && !is_expected) {
             return;
         }
-        if subject.run(seed).failure.is_some() {
+        if subject.run(seed, bug.needs_engine()).failure.is_some() {
             self.notes.push(format!("the original fails {subject} with seed {seed} too"));
             return;
         }
@@ -170,7 +169,8 @@ impl Hunt {
         let mut finding = Finding::default();
         let mut scenario = |subject: &Subject, until: &[String]| {
             let (subjects, until) = (vec![subject.clone()], until.to_vec());
-            let runs = Runs { subjects, count: self.seeds as usize, cpu: Duration::MAX, until };
+            let (on_engine, count) = (bug.needs_engine(), self.seeds as usize);
+            let runs = Runs { subjects, on_engine, count, cpu: Duration::MAX, until };
             run(bug, program, &runs, self.limits(), &mut finding)?;
             Ok::<_, AnyError>(finding.is_expected() || finding.notes.len() >= MAX_NOTES)
         };
@@ -234,18 +234,20 @@ impl Hunt {
     /// Runs random cases of everything that contains the changed code.
     fn fuzz(&self, bug: &Bug, program: &Path, cpu: Duration) -> Result<Finding, AnyError> {
         let mut finding = Finding::default();
-        let labs = System::ALL[lowest(bug)..].iter().copied().map(fuzz::Subject::Lab);
-        // The server contains Raft and the store.
-        let server = (lowest(bug) <= 1).then_some(fuzz::Subject::Server);
-        let groups = reaches_groups(bug).then_some(fuzz::Subject::Groups);
-        let mut subjects: Vec<_> = labs.chain(server).chain(groups).map(Subject::Fuzz).collect();
+        let on_engine = bug.needs_engine();
+        let labs = if on_engine { &[System::Kv] } else { &System::ALL[lowest(bug)..] };
+        let mut subjects: Vec<_> =
+            labs.iter().map(|it| Subject::Fuzz(fuzz::Subject::Lab(*it))).collect();
+        if reaches_server(bug) {
+            subjects.extend([fuzz::Subject::Server, fuzz::Subject::Groups].map(Subject::Fuzz));
+        }
         if let Some(only) = bug.fuzz.or(bug.only_groups.then_some(fuzz::Subject::Groups)) {
             subjects = vec![Subject::Fuzz(only)];
         }
         if is_in_kvsrv(bug) {
             subjects.extend(fuzz::Topic::all().map(|it| Subject::Fuzz(fuzz::Subject::Kvsrv(it))));
         }
-        let runs = Runs { subjects, count: usize::MAX, cpu, until: bug.expects.clone() };
+        let runs = Runs { subjects, on_engine, count: usize::MAX, cpu, until: bug.expects.clone() };
         let limits = Limits {
             cpu: cpu + Duration::from_secs(20),
             real: 5 * cpu + Duration::from_secs(100),
@@ -279,16 +281,16 @@ fn other_scenarios(bug: &Bug) -> Vec<Subject> {
     let first_lab = ["2", "3", "4", "4", "4"][lowest(bug)];
     let with_groups: Vec<_> = groups::scenarios().iter().map(|it| it.scenario.name).collect();
     for read_index in [false, true] {
-        for case in Catalogue::reference().cases() {
+        for case in catalogue(bug.needs_engine()).cases() {
             let part = case.scenario.part;
             let subject = Subject::Scenario(case.name().to_string(), read_index);
             let is_relevant = match part {
                 _ if kvsrv::has_part(part) => is_in_kvsrv(bug) && !read_index,
                 _ if is_in_kvsrv(bug) => false,
-                _ if with_groups.contains(&case.name()) => reaches_groups(bug) && !read_index,
+                _ if with_groups.contains(&case.name()) => reaches_server(bug) && !read_index,
                 _ if bug.only_groups => false,
-                // The server contains Raft and the store, and always uses ReadIndex.
-                "server" => lowest(bug) <= 1 && !read_index,
+                // The real server always uses ReadIndex.
+                "server" => reaches_server(bug) && !read_index,
                 // Lab 2 has no reads.
                 _ => part >= first_lab && (part >= "3" || !read_index),
             };
@@ -305,9 +307,10 @@ fn is_in_kvsrv(bug: &Bug) -> bool {
     bug.package == "kvsrv"
 }
 
-/// Returns whether a store with groups contains the changed code. It has little of lab 4.
-fn reaches_groups(bug: &Bug) -> bool {
-    bug.only_groups || lowest(bug) <= 1
+/// Returns whether the real server contains the changed code. It has Raft, the engine, the store,
+/// and lab 3's clerk and sessions.
+fn reaches_server(bug: &Bug) -> bool {
+    lowest(bug) <= 1 && !bug.is_in_lab_server()
 }
 
 /// Returns the lowest [layer](level) whose scenarios reach the changed code.

@@ -1,10 +1,12 @@
 //! Runs scenarios and random cases. The copy of this program that contains a bug does nothing else.
 
 use crate::AnyError;
+use harness::kv_cluster::KvImpl;
 use harness::run::Options;
 use kvraft::rsm::Reads;
-use scenarios::catalogue::Catalogue;
-use scenarios::fuzz::{self, AnyCase};
+use scenarios::catalogue::{Case, Catalogue};
+use scenarios::fuzz::{self, AnyCase, FuzzTarget};
+use scenarios::suites;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
@@ -37,18 +39,34 @@ pub(crate) struct Outcome {
     pub failure: Option<(String, String)>,
 }
 
+/// Returns the scenarios of the reference. With `on_engine`, returns only those of lab 3 and of the
+/// real server, and the engine with the store replaces lab 3's solution.
+pub(crate) fn catalogue(on_engine: bool) -> Catalogue {
+    let reference = Catalogue::reference();
+    if !on_engine {
+        return reference;
+    }
+    let lab3 = suites::lab3().into_iter().chain(suites::lab3x());
+    let lab3 = lab3.map(|script| Case::of(script, KvImpl::engine()));
+    let server = reference.cases().iter().filter(|case| case.scenario.part == "server");
+    Catalogue::new(lab3.chain(server.cloned()).collect())
+}
+
 impl Subject {
-    /// Runs the scenario or the random case with a seed.
-    pub(crate) fn run(&self, seed: u64) -> Outcome {
+    /// Runs the scenario or the random case with a seed. With `on_engine`, the engine with the
+    /// store replaces lab 3's solution.
+    pub(crate) fn run(&self, seed: u64, on_engine: bool) -> Outcome {
         let options = Options::default();
         let report = match self {
             Self::Scenario(name, read_index) => {
                 let reads = if *read_index { Reads::Index } else { Reads::Log };
-                let catalogue = Catalogue::reference().with_reads(reads);
+                let catalogue = catalogue(on_engine).with_reads(reads);
                 catalogue.find(name).expect("the scenario exists").run(seed, &options)
             }
             Self::Fuzz(subject) => {
-                let run = AnyCase::draw(*subject, seed).runner(&Catalogue::reference());
+                let kv = if on_engine { KvImpl::engine() } else { KvImpl::reference() };
+                let catalogue = Catalogue::reference().with_fuzzing(FuzzTarget::Kv(kv));
+                let run = AnyCase::draw(*subject, seed).runner(&catalogue);
                 run.expect("the reference has all subjects")(&options)
             }
         };
@@ -63,6 +81,8 @@ pub(crate) struct Runs {
     /// What to run, in rounds. Each round runs the first subject and the real server with eight seeds, and every
     /// other subject with one.
     pub subjects: Vec<Subject>,
+    /// Whether the engine with the store replaces lab 3's solution.
+    pub on_engine: bool,
     /// The maximum number of runs.
     pub count: usize,
     /// The total CPU time after which no new run begins.
@@ -94,7 +114,7 @@ pub(crate) fn main(text: &str) -> Result<(), AnyError> {
     let runs: Runs = serde_json::from_str(text)?;
     let (mut cpu, mut failures) = (Duration::ZERO, 0);
     for (subject, seed) in runs.all() {
-        let outcome = subject.run(seed);
+        let outcome = subject.run(seed, runs.on_engine);
         println!("{}", serde_json::to_string(&outcome)?);
         cpu += outcome.cpu;
         if let Some((property, _)) = outcome.failure {
