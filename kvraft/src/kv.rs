@@ -41,7 +41,7 @@ impl Op {
     }
 }
 
-/// The result of an operation.
+/// The result of an operation in lab 4B. Lab 3's server replies with only its [text](Self::text).
 ///
 /// ```
 /// use kvraft::kv::Reply;

@@ -92,10 +92,11 @@
 //! # Invalid input
 //!
 //! Input that no correct server or clerk can have produced never causes a panic. It is counted
-//! ([`Server::refused`]) and noted in the trace. A server ignores replies, and commands that are
-//! longer than [`raft::COMMAND_LIMIT`] or can't be decoded. At a snapshot that can't be decoded,
-//! it stops for good. Late and duplicate messages are normal, and not counted. Clients are trusted:
-//! one that uses the id of another can act in its name.
+//! ([`Server::refused`]) and noted in the trace. A server ignores replies, and skips commands that
+//! can't be decoded. To a request that is longer than [`raft::COMMAND_LIMIT`], it answers
+//! `NotLeader`. At a snapshot that can't be decoded, it stops for good. Late and duplicate messages
+//! are normal, and not counted. Clients are trusted: one that uses the id of another can act in its
+//! name.
 //!
 //! # What is left out
 //!
@@ -133,8 +134,8 @@ pub use {
     actor::Actor,
     clerk::{Clerk, with_jitter},
     clients::{Call, Client, Clients, Moment},
-    message::{Answer, ClientMessage, Message, MessageOf, Reply, Request},
-    server::{Command, Server, describe},
+    message::{Answer, ClientMessage, Message, MessageOf, Reply, Request, describe},
+    server::{Command, Server},
     service::{Outcome, Service},
     session::{Lookup, Sessions},
     time::{ClusterClock, Stamp},

@@ -1,37 +1,19 @@
 //! Log replication, the follower's side: the `AppendEntries` RPC (lab 2B; figure 2, section 5.3).
 //!
-//! A leader may send several `AppendEntries` requests (*appends*) without waiting for replies. If
-//! an append arrives before the one that precedes it, the follower keeps it in memory and doesn't
-//! reply until the missing append arrives. The reply to the missing append covers both. If the
-//! follower crashes or the term changes, the kept appends are lost, and the leader sends them
-//! again.
+//! With `max_in_flight` above 1, a leader sends several such requests (*appends*) without waiting
+//! for replies. If one arrives before its predecessor, the follower keeps it in memory, and the
+//! reply to the missing append covers both. If the follower crashes or the term changes, the kept
+//! appends are lost, and the leader sends them again.
 
-use crate::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Entries, Message};
+use crate::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Message};
 use crate::node::{Cx, Node};
-use crate::types::{Config, Index, LogId, Term};
+use crate::types::{Config, Index, LogId};
 use crate::validation::InvalidMessage;
 use labrpc::NodeId;
 
 /// A full disk still takes entries of this size. Without the first one of a new leader, nothing
 /// could be committed.
 const MAX_SMALL: usize = 16;
-
-impl AppendEntries {
-    /// Returns an append that only keeps the followers of this term's leader from starting an
-    /// election. It has no entries, matches every log, and commits nothing.
-    ///
-    /// The leader could have sent it while its log was empty, and the network may delay a message
-    /// for any time. So a leader can send it between two steps, while it does long work.
-    pub fn keep_alive(term: Term) -> Self {
-        Self {
-            term,
-            prev: LogId::default(),
-            entries: Entries::default(),
-            commit: Index::default(),
-            round: 0,
-        }
-    }
-}
 
 impl Node {
     /// Handles an `AppendEntries` RPC (figure 2, receiver implementation).

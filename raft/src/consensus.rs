@@ -58,8 +58,8 @@ pub trait Consensus: Sized + Clone {
     /// Starts a server from its disk, which is empty the first time; `Make` in the labs. `peers`
     /// lists all servers of the cluster, this one included, in the same order on every server.
     ///
-    /// Outside the labs: `peers` stays the same after a [membership change](crate::Raft::change), and
-    /// is empty for a server that such a change has added.
+    /// Outside the labs: `peers` stays the same after a [membership change](crate::Raft::change),
+    /// and is empty for a server that such a change has added.
     #[doc(alias = "Make", alias = "Persister", alias = "readPersist")]
     fn boot(cx: &mut Context<'_, Self::Message>, peers: &[NodeId], config: Config) -> Self;
 

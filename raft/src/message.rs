@@ -8,7 +8,8 @@ mod entries;
 
 pub use entries::{Entries, MalformedEntries};
 
-use crate::beyond::{Members, Rejoin, RejoinReply};
+use crate::beyond::members::Members;
+use crate::beyond::messages::{Rejoin, RejoinReply};
 use crate::types::{Index, LogId, Term};
 use labgob::Bytes;
 use labrpc::{Kind, Wire};

@@ -63,8 +63,8 @@
 //! [`Config::retry`](crate::Config::retry). Without reads there are no rounds and no extra
 //! messages.
 //!
-//! So a read can wait for two round trips. A leader that takes
-//! [steps during syncs](crate::beyond::Extensions::steps_during_sync) avoids that: it starts the next round
+//! So a read can wait for two round trips. A leader that takes [steps during
+//! syncs](crate::beyond::Extensions::steps_during_sync) avoids that: it starts the next round
 //! [`ROUND_INTERVAL`] after the last one, also if that is open. A reply then counts for its round
 //! and all earlier ones.
 //!

@@ -137,6 +137,7 @@ impl Leader {
     /// Returns the commit index and the round that each append carries.
     #[inline]
     fn news(&self, node: &Node) -> (Index, u64) {
+        // In the labs, that is `commit_index`.
         (self.announced_commit(node), self.reads.round())
     }
 
@@ -200,12 +201,13 @@ impl Leader {
     }
 
     /// Returns whether a follower hasn't acknowledged this entry. A removed server keeps its slot,
-    /// but doesn't count.
+    /// but doesn't count. Only real servers ask.
     pub(crate) fn has_follower_before(&self, index: Index) -> bool {
         self.followers.iter().any(|it| it.state != ProgressState::Outside && it.match_index < index)
     }
 
     /// Sends an append without entries behind those that are on their way. It changes no timer.
+    /// Only real servers do that: in the labs, the next append has the commit index.
     pub(crate) fn announce_commit(&self, node: &mut Node, cx: &mut Cx<'_>) {
         for (slot, follower) in self.followers.iter().enumerate() {
             let ProgressState::Streaming { in_flight, .. } = &follower.state else { continue };
@@ -449,6 +451,7 @@ fn send_append(
     let Config { max_append_bytes, heartbeat, .. } = node.config;
     let mut entries = Entries::default();
     let mut last = prev.index;
+    // In the labs, `last_for` is the last index of the log.
     let end = last_for(node, slot).get().min(last.get() + max_entries as u64);
     for index in Index::span(last.next(), Index::new(end)) {
         let record = cx.disk.record(index.get());

@@ -4,7 +4,7 @@
 //! [`Node::validate`] finds the errors that can be found without this server's log. The message
 //! handlers find the other errors, such as an entry that conflicts with a committed entry.
 
-use crate::message::{AppendOutcome, MalformedEntries, Message};
+use crate::message::{AppendEntries, AppendOutcome, MalformedEntries, Message};
 use crate::node::Node;
 use crate::types::{Index, LogId};
 use labrpc::NodeId;
@@ -96,17 +96,7 @@ impl Node {
             Message::PreVote(m) => check_id(m.last)?,
             Message::AppendEntries(m) => {
                 check_id(m.prev)?;
-                let mut last_term = m.prev.term;
-                for entry in m.entries.iter() {
-                    let entry = entry?;
-                    if entry.term < last_term || entry.term.get() == 0 {
-                        return Err(InvalidMessage::MalformedEntries);
-                    }
-                    last_term = entry.term;
-                }
-                if last_term > m.term {
-                    return Err(InvalidMessage::EntryFromLaterTerm);
-                }
+                check_entries(m)?;
             }
             Message::InstallSnapshot(m) => {
                 check_id(m.last)?;
@@ -134,4 +124,20 @@ impl Node {
         }
         Ok(slot)
     }
+}
+
+/// Checks that the terms of entries never fall, and that none is later than that of their leader.
+fn check_entries(append: &AppendEntries) -> Result<(), InvalidMessage> {
+    let mut last_term = append.prev.term;
+    for entry in append.entries.iter() {
+        let entry = entry?;
+        if entry.term < last_term || entry.term.get() == 0 {
+            return Err(InvalidMessage::MalformedEntries);
+        }
+        last_term = entry.term;
+    }
+    if last_term > append.term {
+        return Err(InvalidMessage::EntryFromLaterTerm);
+    }
+    Ok(())
 }

@@ -11,7 +11,7 @@
 use crate::lab::shard_of;
 use crate::message::{Message, answers_client, answers_query};
 use crate::store::{StoreOp, StoreReply};
-use crate::values::Failure;
+use crate::values::{Failure, is_too_large};
 use kvraft::kv;
 use kvraft::rsm::{self, ClientId, ClientMessage, Outcome};
 use labrpc::{Context, Instant, NodeId};
@@ -141,6 +141,11 @@ impl Clerk {
     pub fn start<M>(&mut self, cx: &mut Context<'_, Message<M>>, op: kv::Op) {
         assert!(self.call.is_none(), "an operation is still in progress: {:?}", self.call);
         self.reply = None;
+        // A far longer one would fit into no log, so no group would ever answer.
+        if is_too_large(&op) {
+            self.reply = Some(Err(Failure::TooLarge));
+            return;
+        }
         let refresh_at = cx.now + REFRESH_DELAY;
         self.call = Some(Call { op, group: None, refresh_at, refreshes: 0, retries: 0 });
         self.send_request(cx);

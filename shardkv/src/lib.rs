@@ -125,16 +125,18 @@
 //! | a new leader commits earlier entries, even without clients | the no-op of [`kvraft::rsm`] |
 //! | only the leader migrates shards | `Group::after_step` |
 //!
+//! Read the files in this order:
+//!
 //! | module | contents |
 //! |---|---|
 //! | `lab` | what all solutions have in common: [`shard_of`], [`Phase`] |
 //! | `shard` | the states of a shard, as a diagram: [`State`], [`Contents`] |
 //! | `values` | the keys and values of one shard: [`Values`] |
 //! | `store` | a group's part of the store: [`Store`], [`StoreOp`], [`StoreReply`] |
+//! | `message` | the messages between all nodes: [`Message`] |
 //! | `migrate` | the leader's work: `ShardMigrator` |
 //! | `group`, `master` | the servers: [`Group`], [`MasterServer`] |
 //! | `clerk` | the client: [`Clerk`] |
-//! | `message` | the messages between all nodes: [`Message`] |
 //!
 //! # Names in the labs
 //!
@@ -153,7 +155,8 @@
 //! A message that no correct node can have sent changes nothing. It is counted ([`Group::refused`],
 //! [`MasterServer::refused`], [`Clerk::refused`]) and noted in the trace. Examples are answers of
 //! the wrong kind, [invalid](shardmaster::Config::is_valid) configurations, and requests for
-//! entries that only the group itself may propose. Late and repeated messages are normal.
+//! entries that only the group itself may propose. Invalid contents of a shard aren't counted:
+//! their sender gets [`StoreReply::Invalid`]. Late and repeated messages are normal.
 //!
 //! # Limitations
 //!
@@ -170,7 +173,7 @@
 //! - *Changing the servers of a group.* A gid always stands for the same servers, even if the group
 //!   leaves and joins again.
 //! - *Ending sessions*, as in [`kvraft::rsm`]. A shard keeps a session for every client that has
-//!   changed it.
+//!   changed it. With more than a million of them, a full shard is too large to move.
 //! - *Operations on several keys.*
 //!
 //! # In a world of your own
@@ -322,5 +325,5 @@ pub use {
     message::{MasterMessage, Message, StoreMessage},
     shard::{Contents, State},
     store::{Store, StoreOp, StoreReply},
-    values::{Failure, MAX_SHARD, MAX_VALUE, Values},
+    values::{Failure, MAX_KEY, MAX_SHARD, MAX_VALUE, Values},
 };

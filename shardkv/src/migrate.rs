@@ -165,6 +165,8 @@ impl ShardMigrator {
             // 1. A deletes the shard after sending it;
             // 2. B's leader crashes before the install is committed;
             // 3. no group has the shard any more.
+            //
+            // B does a first install, and refuses a repeated one. Both mean that it has the shard.
             Some(
                 Outcome::Done(StoreReply::Installed) | Outcome::Refused(StoreReply::Installed),
             ) => {
@@ -175,7 +177,7 @@ impl ShardMigrator {
                 cx.note("transfer refused", format_args!("{shard}, since {}", transfer.since));
                 transfer.clerk.retry(cx, RETRY_DELAY);
             }
-            // The group has refused all other answers: see `answers_install`.
+            // `Group::on_store_message` has dropped all other answers as invalid.
             Some(Outcome::Done(_)) | None => {}
         }
     }

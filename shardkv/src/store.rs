@@ -75,7 +75,8 @@ pub enum StoreReply {
     /// To another group: this group doesn't await the shard in that configuration, or the contents
     /// are invalid.
     Invalid,
-    /// To a client: the shard's [`Values`](crate::Values) can't do the operation, because something is too large.
+    /// To a client: the shard's [`Values`](crate::Values) can't do the operation, because something
+    /// is too large.
     Failed(Failure),
 }
 

@@ -4,7 +4,10 @@ use kvraft::kv::{Op, Reply};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The largest length of a key or a value: 8 MiB.
+/// The largest length of a key that has a value: 64 KiB.
+pub const MAX_KEY: usize = 64 << 10;
+
+/// The largest length of a value: 8 MiB.
 pub const MAX_VALUE: usize = 8 << 20;
 
 /// The largest size of a shard's keys and values: 48 MiB. A shard moves in one log entry, so a much
@@ -14,11 +17,11 @@ pub const MAX_SHARD: usize = 48 << 20;
 /// Each key counts as this many bytes more, which also limits their number.
 const OVERHEAD: usize = 64;
 
-/// The reason why a put or an append has changed nothing.
+/// The reason why an operation is not done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "u32", try_from = "u32")]
 pub enum Failure {
-    /// The key or the value would exceed [`MAX_VALUE`].
+    /// The key or the value would exceed [`MAX_KEY`] or [`MAX_VALUE`].
     TooLarge = 2,
     /// The shard would exceed [`MAX_SHARD`].
     Full = 3,
@@ -48,6 +51,16 @@ pub struct Values {
     /// The sum of [`size`] over all keys.
     #[serde(skip)]
     size: usize,
+}
+
+/// Returns whether the key or the value of an operation exceeds [`MAX_VALUE`] by itself.
+pub(crate) fn is_too_large(op: &Op) -> bool {
+    match op {
+        Op::Get { key } => key.len() > MAX_VALUE,
+        Op::Put { key, value } | Op::Append { key, value } => {
+            key.len().max(value.len()) > MAX_VALUE
+        }
+    }
 }
 
 fn size(key: &str, value_bytes: usize) -> usize {
@@ -85,7 +98,7 @@ impl Values {
 
     /// Counts the value of a key with its new length, unless that exceeds a limit.
     fn make_room(&mut self, key: &str, value_bytes: usize) -> Result<(), Failure> {
-        if key.len().max(value_bytes) > MAX_VALUE {
+        if key.len() > MAX_KEY || value_bytes > MAX_VALUE {
             return Err(Failure::TooLarge);
         }
         let before = self.by_key.get(key).map_or(0, |old| size(key, old.len()));

@@ -24,7 +24,7 @@
 // | `replica` | the library: all that a program with a `Machine` uses |
 // | `table`, `state` | tables, and how values are encoded, frozen and compared |
 //
-// The package `kvraft-host` runs the servers, and `kvraft-resp` has their wire protocol.
+// The package `kvraft-host` runs the servers, and has their wire protocol.
 
 pub mod client;
 #[cfg(all(doc, not(doctest)))]

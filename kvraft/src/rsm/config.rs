@@ -31,7 +31,7 @@ pub struct Config {
     /// Raft's configuration. Entries that stay in the log because of `snapshot_tail` count towards
     /// `max_raft_state`.
     pub raft: raft::Config,
-    /// The server takes a snapshot when the Raft state (term, vote and log) is larger than this
+    /// The server takes a snapshot when the Raft state (term, vote and log) reaches this
     /// number of bytes: the labs' `maxraftstate`. `None` disables snapshots.
     #[doc(alias = "maxraftstate")]
     pub max_raft_state: Option<usize>,

@@ -1,7 +1,7 @@
 //! The messages between clerks and servers. A reply can arrive late or twice, so it names its
 //! request.
 
-use super::{ClientId, Outcome, Seq, Service};
+use super::{ClientId, Command, Outcome, Seq, Service};
 use labrpc::{Kind, NodeId, Wire};
 use raft::Consensus;
 use serde::de::DeserializeOwned;
@@ -101,4 +101,13 @@ where
     fn may_precede_sync(&self) -> bool {
         matches!(self, Self::Raft(message) if message.may_precede_sync())
     }
+}
+
+/// Describes a command of the log, for traces. Returns `None` if it can't be decoded.
+pub fn describe<O: Debug + DeserializeOwned>(command: &[u8]) -> Option<String> {
+    Some(match labgob::decode(command).ok()? {
+        Command::<O>::NoOp => "no-op".to_string(),
+        Command::Client(Request { client, seq, op }) => format!("{client:?} {seq:?} {op:?}"),
+        Command::Internal(op) => format!("{op:?}"),
+    })
 }

@@ -96,7 +96,7 @@ pub trait Service: Clone + Debug {
     /// Stores a reading of the leader's clock in an operation. The leader calls this just before it
     /// proposes the operation. A service with leases or expiry passes the stamp to its
     /// [`ClusterClock`](super::ClusterClock) when it applies the operation, and never reads a clock
-    /// itself.
+    /// itself. A read may get no stamp, so an operation that needs the time must not be one.
     fn stamp(_op: &mut Self::Op, _stamp: Stamp) {}
 
     // ---- only real servers call the rest; the labs can skip it --------------------------------

@@ -44,6 +44,7 @@ mod server {
         a_restart_restores_state_and_sessions
         a_single_server_replies_in_one_step
         a_snapshot_that_covers_the_entry_means_retry
+        a_superseded_read_stops_waiting
         an_invalid_command_is_skipped
         an_invalid_snapshot_stops_the_server
         an_operation_logged_twice_is_done_once

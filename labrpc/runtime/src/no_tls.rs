@@ -43,35 +43,35 @@ pub fn create_certificates(folder: &Path, _hosts: &[Vec<String>]) -> Result<(), 
 pub(crate) struct Connection(Infallible);
 
 impl Connection {
-    pub fn is_handshaking(&self) -> bool {
+    pub(crate) fn is_handshaking(&self) -> bool {
         match self.0 {}
     }
 
-    pub fn wants_write(&self) -> bool {
+    pub(crate) fn wants_write(&self) -> bool {
         match self.0 {}
     }
 
-    pub fn reader(&mut self) -> Empty {
+    pub(crate) fn reader(&mut self) -> Empty {
         match self.0 {}
     }
 
-    pub fn writer(&mut self) -> Empty {
+    pub(crate) fn writer(&mut self) -> Empty {
         match self.0 {}
     }
 
-    pub fn read_tls(&mut self, _: &mut dyn Read) -> io::Result<usize> {
+    pub(crate) fn read_tls(&mut self, _: &mut dyn Read) -> io::Result<usize> {
         match self.0 {}
     }
 
-    pub fn write_tls(&mut self, _: &mut dyn Write) -> io::Result<usize> {
+    pub(crate) fn write_tls(&mut self, _: &mut dyn Write) -> io::Result<usize> {
         match self.0 {}
     }
 
-    pub fn process_new_packets(&mut self) -> Result<(), Infallible> {
+    pub(crate) fn process_new_packets(&mut self) -> Result<(), Infallible> {
         match self.0 {}
     }
 
-    pub fn send_close_notify(&mut self) {
+    pub(crate) fn send_close_notify(&mut self) {
         match self.0 {}
     }
 }

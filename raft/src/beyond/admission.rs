@@ -10,8 +10,8 @@ use labrpc::{Kind, NodeId, Wire};
 const NO_SLOT: usize = usize::MAX;
 
 impl Raft {
-    /// Validates a message, and returns the slot of its sender. Returns `None` if nothing is left to
-    /// do, because one of the two servers has been removed or has lost its disk.
+    /// Validates a message, and returns the slot of its sender. Returns `None` if nothing is left
+    /// to do, because one of the two servers has been removed or has lost its disk.
     #[inline]
     pub(crate) fn admit(
         &mut self,

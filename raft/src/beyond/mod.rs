@@ -7,7 +7,7 @@
 //! | `membership`, `changes` | the rules for adding and removing servers; the leader's part | 4 |
 //! | `removal` | how a removed server learns of its removal | |
 //! | `transfer` | leadership transfer | 3.10 |
-//! | `rejoin` | the return of a server that has lost its disk | |
+//! | `rejoin`, `messages` | the return of a server that has lost its disk | |
 //! | `acknowledged` | notices a disk that was set back to an older copy | |
 //! | `admission` | takes the messages about removals and lost disks | |
 //! | `extensions`, `real_server` | the trait [`Extensions`], and how a `Raft` implements it | |
@@ -24,6 +24,7 @@ mod contract;
 mod extensions;
 pub(crate) mod members;
 mod membership;
+pub(crate) mod messages;
 mod real_server;
 mod recording;
 pub(crate) mod rejoin;
@@ -34,6 +35,7 @@ pub use crate::message::MalformedEntries;
 pub use contract::{PersisterError, check_persister};
 pub use extensions::Extensions;
 pub use members::{Change, ChangeError, Member, Members};
+pub use messages::{Rejoin, RejoinReply};
 pub use recording::Recordable;
-pub use rejoin::{Rejoin, RejoinReply, prepare_to_rejoin};
+pub use rejoin::prepare_to_rejoin;
 pub use transfer::TransferError;

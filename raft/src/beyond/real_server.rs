@@ -3,13 +3,32 @@
 use super::configurations::Lag;
 use super::extensions::Extensions;
 use super::members::{Change, ChangeError, Members};
-use crate::message::{AppendEntriesReply, AppendOutcome, InstallSnapshot, Message};
+use crate::message::{
+    AppendEntries, AppendEntriesReply, AppendOutcome, Entries, InstallSnapshot, Message,
+};
 use crate::node::Cx;
 use crate::raft::{Raft, Role};
 use crate::storage;
 use crate::types::{Index, LogId, Term};
 use labgob::Bytes;
 use labrpc::{Instant, NodeId, Persister};
+
+impl AppendEntries {
+    /// Returns an append that only keeps the followers of this term's leader from starting an
+    /// election. It has no entries, matches every log, and commits nothing.
+    ///
+    /// The leader could have sent it while its log was empty, and the network may delay a message
+    /// for any time. So a leader can send it between two steps, while it does long work.
+    pub fn keep_alive(term: Term) -> Self {
+        Self {
+            term,
+            prev: LogId::default(),
+            entries: Entries::default(),
+            commit: Index::default(),
+            round: 0,
+        }
+    }
+}
 
 impl Raft {
     /// Returns the snapshot in a message, if there is one, and the term of the message.

@@ -26,6 +26,7 @@
 //! doesn't vote yet doesn't answer, so two lost servers can't bring each other back. A cluster of
 //! two can't elect a leader without the lost server, so it can't be repaired.
 
+use super::messages::{Rejoin, RejoinReply};
 use crate::message::Message;
 use crate::node::{Cx, Node};
 use crate::raft::{Raft, Role};
@@ -56,36 +57,6 @@ use serde::{Deserialize, Serialize};
 pub fn prepare_to_rejoin(disk: &mut dyn Persister) {
     assert!(disk.state().is_empty() && disk.log() == (1..1), "this server has run");
     save_hard_state(disk, HardState { forgotten: Forgotten::Everything, ..HardState::default() });
-}
-
-/// Asks for the receiver's term, because the sender has lost its disk: see [`prepare_to_rejoin`].
-///
-/// ```
-/// use raft::beyond::Rejoin;
-/// use raft::{Message, Term};
-/// assert_eq!(Message::Rejoin(Rejoin { number: 6 }).term(), Term::new(0));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Rejoin {
-    /// A random number.
-    pub number: u64,
-}
-
-/// The reply to [`Rejoin`].
-///
-/// ```
-/// use raft::Term;
-/// use raft::beyond::RejoinReply;
-/// let reply = RejoinReply { term: Term::new(3), number: 6 };
-/// // The receiver goes on in this term, unless another reply has a later one.
-/// assert_eq!(reply.term.next(), Term::new(4));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct RejoinReply {
-    /// The sender's term.
-    pub term: Term,
-    /// The number of the request.
-    pub number: u64,
 }
 
 /// The state of a server that waits for the terms of the others.

@@ -52,7 +52,7 @@ pub fn op_text(op: &StoreOp) -> String {
         StoreOp::Configure(config) => format!("configure {}", config.num),
         StoreOp::Install { since, shard, contents } => {
             let values = match labgob::decode::<Contents>(contents) {
-                Ok(contents) => format!("{:?}", contents.values),
+                Ok(contents) => format!("{:?}", contents.values.by_key()),
                 Err(error) => error.to_string(),
             };
             format!("install {shard} since {since} {values}")

@@ -44,7 +44,8 @@ impl Script {
     /// Prints the notes and messages of a step. Returns the messages that are not queries.
     fn record(&mut self, driver: &mut ManualDriver<Msg>) -> Vec<Msg> {
         let (ms, mut others) = (driver.now.as_nanos() / 1_000_000, Vec::new());
-        for note in driver.notes.drain() {
+        // The replies themselves follow.
+        for note in driver.notes.drain().filter(|note| note.what != "replied") {
             let _ = writeln!(self.out, "{ms}ms: {}: {}", note.what, note.detail);
         }
         for (to, message) in driver.sent.drain(..) {

@@ -7,6 +7,7 @@ use crate::fixtures::{
     CheckedStore, append, contents, get, history, moving, pair, stored, value, wrong_group,
 };
 use kvraft::rsm::{Outcome, Service};
+use labrpc::NodeId;
 use shardkv::{Failure, MAX_VALUE, Store, StoreOp, StoreReply};
 use shardmaster::{ConfigNum, Shard};
 
@@ -335,6 +336,14 @@ fn a_value_that_is_too_long_is_refused_for_good() {
     assert_eq!(one.get("0"), value("a"));
 }
 
+/// Stored logs have such entries, and every version must apply them alike.
+#[test]
+fn a_key_that_is_too_long_is_refused() {
+    let put = |bytes| kvraft::kv::Op::Put { key: "k".repeat(bytes), value: String::new() };
+    assert!(shardkv::Values::default().apply(&put(65_536)).is_ok());
+    assert_eq!(shardkv::Values::default().apply(&put(65_537)), Err(Failure::TooLarge));
+}
+
 #[test]
 fn a_shard_is_never_too_large_to_move() {
     let mut values = shardkv::Values::default();
@@ -346,4 +355,14 @@ fn a_shard_is_never_too_large_to_move() {
     assert_eq!(moved.apply(&put(stored, MAX_VALUE)), Err(Failure::Full));
     moved.apply(&put(0, 0)).unwrap();
     assert!(moved.apply(&put(stored, MAX_VALUE)).is_ok(), "a shorter value makes room");
+}
+
+/// No server would put it into its log, so the clerk would wait for ever.
+#[test]
+fn the_clerk_refuses_an_operation_that_is_too_long() {
+    let mut driver = labrpc::ManualDriver::<shardkv::Message<raft::Message>>::new(NodeId::new(5));
+    let mut clerk = shardkv::Clerk::new(&mut driver.cx(), vec![NodeId::new(0)]);
+    clerk.put(&mut driver.cx(), "x", "x".repeat(raft::COMMAND_LIMIT));
+    assert_eq!(clerk.reply(), Some(&Err(Failure::TooLarge)));
+    assert!(!clerk.is_busy() && driver.sent.is_empty());
 }

@@ -129,31 +129,3 @@ pub mod clients {
         history.end(call, now, reply);
     }
 }
-
-/// What only the scenarios of the reference solutions and of the real server use.
-#[cfg(feature = "reference")]
-pub mod reference {
-    pub use crate::store::gateway_cluster::refusals::check_refusals;
-
-    use crate::kvsrv_cluster::KvsrvImpl;
-    use crate::store::group_cluster::{GroupLab, Order};
-    use kvraft_store::sharding::Condition;
-    use kvraft_store::sharding::admin::ErrorKind;
-    use labrpc::NodeId;
-
-    /// Returns what `/health` of a server is made from, or `None` if the server is down.
-    pub async fn condition(lab: &GroupLab, server: NodeId) -> Option<Condition> {
-        lab.condition(server).await
-    }
-
-    /// Gives an order once, and returns why it has failed, if it has.
-    pub async fn refusal_of(lab: &GroupLab, order: &Order) -> Option<ErrorKind> {
-        lab.give_order(order).await.err().map(|error| error.kind().clone())
-    }
-
-    /// Returns the reference solutions of `once`, `versions`, `rsm`, `replicas` and `moves`,
-    /// compiled in this package with optimisation.
-    pub fn kvsrv_solutions() -> [KvsrvImpl; 5] {
-        KvsrvImpl::references()
-    }
-}

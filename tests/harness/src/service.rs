@@ -29,7 +29,7 @@ const HASH_MAP: &str = "A `HashMap` is saved in random order: use a `BTreeMap`."
 /// ```
 /// use harness::service::assert_linearizable;
 /// use kvraft::rsm::{Actor, Clients, Config, Server};
-/// use kvraft_store::{Command, Store};
+/// use kvraft::{kv::Op, server::Store};
 /// use labrpc::{Network, NodeId, World};
 /// use raft::Raft;
 /// use std::time::Duration;
@@ -41,7 +41,7 @@ const HASH_MAP: &str = "A `HashMap` is saved in random order: use a `BTreeMap`."
 /// }
 /// let clients = Clients::default();
 /// for _ in 0..3 {
-///     clients.add(&mut world, &servers, |_, _| Some(Command::Add { key: "x".into(), amount: 1 }));
+///     clients.add(&mut world, &servers, |_, _| Some(Op::Put { key: "x".into(), value: "1".into() }));
 /// }
 /// world.run_for(Duration::from_secs(5)); // or a `labrpc::Plan` with faults
 /// assert_linearizable(Store::default(), &clients);
@@ -142,14 +142,14 @@ fn explain(undecided: &Undecided) -> String {
 ///
 /// ```
 /// use harness::service::ServiceModel;
-/// use kvraft_store::{Command, Response, Store};
+/// use kvraft::{kv::Op, server::Store};
 /// use linearizability::{History, Verdict, check};
 ///
 /// let mut history = History::default();
-/// let put = history.call(1, Command::Put { key: "x".into(), value: "1".into() });
-/// history.finish(put, Response::Stored);
-/// let get = history.call(2, Command::Get { key: "x".into() });
-/// history.finish(get, Response::Value(None)); // the put is lost
+/// let put = history.call(1, Op::Put { key: "x".into(), value: "1".into() });
+/// history.finish(put, String::new());
+/// let get = history.call(2, Op::Get { key: "x".into() });
+/// history.finish(get, String::new()); // the put is lost
 /// let report = check(&ServiceModel(Store::default()), history.operations(), 1_000);
 /// assert!(matches!(report.verdict, Verdict::NotLinearizable(_)));
 /// ```

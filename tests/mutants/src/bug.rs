@@ -133,8 +133,8 @@ impl Bug {
         !self.tests.is_empty() && self.expects.iter().eq(self.tests.iter().map(|test| &test.name))
     }
 
-    /// Returns whether the bug is in the engine of real servers or in the store. The labs' solutions
-    /// contain neither, so lab 3's scenarios and random cases must run on the engine.
+    /// Returns whether the bug is in the engine of real servers or in the store. The labs'
+    /// solutions contain neither, so lab 3's scenarios and random cases must run on the engine.
     pub(crate) fn needs_engine(&self) -> bool {
         self.changes(ENGINE) || self.changes(STORE)
     }

@@ -41,7 +41,7 @@ impl Situation {
             (raft.max_entries, raft.election_timeout) = (1, ms(1_000)..ms(2_000));
         }
         let max_raft_state = (self.kind == Kind::Snapshots).then_some(80);
-        rsm::Config { raft, max_raft_state, reads: Reads::Index, ..rsm::Config::default() }
+        rsm::Config { raft, max_raft_state, reads: Reads::Index }
     }
 }
 

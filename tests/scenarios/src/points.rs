@@ -78,8 +78,6 @@ pub fn of(scenario: &str) -> Option<Points> {
             kvsrv::controllers::POINTS,
             kvsrv::controllersx::POINTS,
         ],
-        #[cfg(feature = "reference")]
-        &[crate::store::suites::POINTS, crate::store::suites::groups::POINTS],
     ];
     let mut graded = labs.iter().copied().flatten().copied().flatten();
     graded.find(|(name, _)| *name == scenario).map(|(_, points)| *points)

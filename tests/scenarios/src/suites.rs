@@ -37,8 +37,6 @@ mod raft_snapshots;
 #[cfg(any(feature = "lab3", feature = "lab4a", feature = "rsm", feature = "moves"))]
 pub(crate) mod sessions;
 
-#[cfg(feature = "reference")]
-pub use crate::store::suites::scenarios as server;
 pub use harness::scenario::{Scenario, ScenarioScript};
 #[cfg(feature = "lab3")]
 pub use {kv_lab::lab3, part_3x::scenarios as lab3x};
@@ -90,6 +88,7 @@ macro_rules! scenarios {
         }
 
         /// The points of the scenarios that are graded.
+        #[allow(dead_code, reason = "the store has no points")]
         pub(crate) const POINTS: &[(&str, $crate::points::Points)] = &[$($((
             stringify!($name),
             $crate::points::Points {

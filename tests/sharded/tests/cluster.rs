@@ -185,7 +185,9 @@ fn errors_say_what_to_do() {
 
 #[test]
 fn the_data_of_version_0_8_0_is_opened() {
-    let machine = Machine::new();
+    // The data names the ports of its servers.
+    let machine = Machine { port: 24_500, ..Machine::new() };
+    deadline::until(|| (machine.port..machine.port + 2 * SERVERS).all(support::ports::is_free));
     support::released::unpack("labs-0.8.0.tar.xz", machine.home.path());
     fs::rename(machine.home.path().join("lab4"), machine.data()).unwrap();
     let sample = fs::read(format!("{}/labs-0.8.0.json", support::released::DATA)).unwrap();

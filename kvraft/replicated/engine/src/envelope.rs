@@ -7,8 +7,8 @@ use serde::de::DeserializeOwned;
 /// A message between servers, or a command or response of the store, whose kind was added after
 /// version 0.4.0.
 ///
-/// [`Message`](super::Message) and `store::Response` can't get variants, and old servers can't
-/// decode a new `store::Command`. So an envelope travels in a spare value of each: see
+/// During an upgrade, old servers can't decode a new variant of [`Message`](super::Message),
+/// `store::Response` or `store::Command`. So an envelope travels in a spare value of each: see
 /// `encodings.rs`.
 ///
 /// - **A message can go to any server.** A server that doesn't know the kind ignores it, and keeps

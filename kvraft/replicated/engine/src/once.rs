@@ -260,7 +260,8 @@ impl<S: Hosted> Once<S> {
 
     fn is_remembered(op: &OnceOp<S::Op>) -> bool {
         // A client can name this session, too.
-        let is_own = op.session == SessionId::OWN && S::is_idempotent(&op.op);
+        let is_own =
+            op.session == SessionId::OWN && S::tick().is_some() && S::is_idempotent(&op.op);
         !S::is_read(&op.op) && !is_own
     }
 }

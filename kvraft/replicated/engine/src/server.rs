@@ -202,7 +202,7 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
         server
     }
 
-    /// See [`Consensus::announce_commit`].
+    /// See [`Extensions::announce_commit`].
     pub(super) fn announce_commit(&mut self, cx: &mut Cx<'_, S, R>) {
         if self.leading_term.is_some() {
             self.raft.announce_commit(&mut cx.nested(&mut self.outbox));
@@ -210,7 +210,7 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
         }
     }
 
-    /// See [`Consensus::step_down`].
+    /// See [`Extensions::step_down`].
     pub(super) fn step_down(&mut self, cx: &mut Cx<'_, S, R>) {
         if !self.has_stopped() {
             self.raft.step_down(&mut cx.nested(&mut self.outbox));

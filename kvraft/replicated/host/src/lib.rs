@@ -52,6 +52,7 @@
 //! | `view` | a cluster as its clients see it |
 //! | `data_dir` | tells the data directory of a `Machine` from that of a `Service` |
 //! | `sockets` | outgoing connections, real or simulated |
+//! | [`resp`] | the wire format of Redis, RESP |
 //! | `password` | compares passwords |
 //! | `log_targets` | tests the targets of log lines |
 

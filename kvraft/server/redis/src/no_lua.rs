@@ -7,20 +7,20 @@
 mod interface;
 
 use crate::scripts::cache::Name;
-pub use interface::{Commands, Stop};
+pub(crate) use interface::{Commands, Stop};
 use labgob::Bytes;
 
 #[derive(Default)]
 pub(crate) struct Interpreter(());
 
 impl Interpreter {
-    pub fn compile(&mut self, _: Name, _: &[u8]) -> Result<(), String> {
+    pub(crate) fn compile(&mut self, _: Name, _: &[u8]) -> Result<(), String> {
         Err("ERR this server was built without the feature 'types', so it has no Lua".into())
     }
 
-    pub fn reset(&mut self) {}
+    pub(crate) fn reset(&mut self) {}
 
-    pub fn run(
+    pub(crate) fn run(
         &mut self,
         _: Name,
         _: &[Bytes],

@@ -7,7 +7,8 @@
 //! 4. Each replica applies the effects, and keeps [`Notifications`] for its server's clients.
 //!
 //! So replicas know neither the types of Redis nor Lua, and a corrected command needs no new level.
-//! [`rsm`](kvraft_rsm) has the rules by which a draft equals the state that its effects meet.
+//! [The engine](kvraft_engine) has the rules by which a draft equals the state that its effects
+//! meet.
 
 use super::large::Sizes;
 use super::policy::Policy;

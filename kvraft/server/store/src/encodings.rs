@@ -1,7 +1,7 @@
 //! Meanings that are encoded in spare values of the store's responses and operations.
 //!
-//! `encodings.rs` of `kvraft-rsm` says why. **This list is closed.** A new command or response is a
-//! new kind of [`Envelope`].
+//! `encodings.rs` of `kvraft-engine` says why. **This list is closed.** A new command or response
+//! is a new kind of [`Envelope`].
 //!
 //! | meaning | encoding |
 //! |---|---|
@@ -10,7 +10,7 @@
 //! | `Response::WRONG_TYPE` | an empty page of keys that isn't the last one |
 //! | `NEEDS_SCRIPT` of `kvraft-redis` | `Response::Stored`, which neither a `Call` nor a `When` gets otherwise |
 //! | `Response::UNANSWERED` | `Failure::Nested` |
-//! | `DELETE_LEFTOVERS` of `kvraft-groups` | `GroupOp::Forget` of no slots |
+//! | `DELETE_LEFTOVERS` of `sharding` | `GroupOp::Forget` of no slots |
 //! | `Refusal` | its bytes, as a `Response::Value` |
 //! | `IndexProgress` | `Response::Integer` |
 //! | `Receipt` | `Response::Stored` or `Response::Value` |

@@ -20,8 +20,8 @@
 //! A [whole](crate::Store::is_whole) database lives in one slot. It is copied before `Give`, while
 //! it is served.
 //!
-//! `kvraft_groups` sends the operations of this module, and explains why a client's write is done
-//! once.
+//! [`sharding`](crate::sharding) sends the operations of this module, and explains why a client's
+//! write is done once.
 
 pub mod copy;
 mod database_parcel;

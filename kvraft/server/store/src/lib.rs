@@ -1,8 +1,8 @@
 //! The key/value store: maps keys to values, both of them bytes.
 //!
-//! The store doesn't handle servers, terms or retries: [the engine](kvraft_engine) does. But the store
-//! holds the [`Sessions`], the record of each client's latest command, because they must be in the
-//! same snapshot as the data.
+//! The store doesn't handle servers, terms or retries: [the engine](kvraft_engine) does. But the
+//! store holds the [`Sessions`], the record of each client's latest command, because they must be
+//! in the same snapshot as the data.
 //!
 //! # Limits
 //!

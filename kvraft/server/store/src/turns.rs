@@ -1,4 +1,4 @@
-//! What commands mean for turns, which `turns.rs` of `kvraft-rsm` explains.
+//! What commands mean for turns, which `turns.rs` of `kvraft-engine` explains.
 
 use super::Command;
 use super::properties::{Scope, Walk};

@@ -1,4 +1,5 @@
-//! Replays the replies that Redis 7.2 gave to `kvraft/server/redis/tests/compare.py`, on a real server.
+//! Replays the replies that Redis 7.2 gave to `kvraft/server/redis/tests/compare.py`, on a real
+//! server.
 
 mod notation;
 mod reply;

@@ -1,5 +1,5 @@
-//! Collections, scripts and messages on real servers. `kvraft/server/redis/tests` compares single commands with Redis, and `kvraft/server/fuzz`
-//! adds faults.
+//! Collections, scripts and messages on real servers. `kvraft/server/redis/tests` compares single
+//! commands with Redis, and `kvraft/server/fuzz` adds faults.
 
 use crate::groups::expect_soon;
 use crate::machine::{Client, Machine, converse, fails, run, start_new, stop, succeeds, wait_for};

@@ -7,16 +7,7 @@ use std::fs;
 use std::path::Path;
 
 /// No graded scenario uses the modules with these names.
-const UNGRADED: [&str; 8] = [
-    "fuzz",
-    "gateway_cluster",
-    "group_cluster",
-    "part_server",
-    "recorded",
-    "scale",
-    "service",
-    "tests",
-];
+const UNGRADED: [&str; 6] = ["fuzz", "recorded", "scale", "service", "store", "tests"];
 
 /// Returns the Rust sources at or below a path, without their unit tests.
 fn read(path: &Path) -> String {

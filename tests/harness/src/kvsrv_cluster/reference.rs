@@ -17,7 +17,7 @@ pub struct ReferenceKvsrv<R = Raft>(PhantomData<R>);
 impl KvsrvImpl {
     /// Selects the reference solutions of `once`, `versions`, `rsm`, `replicas` and `moves`. Unlike the generic functions, this
     /// one compiles them here, with optimisation.
-    pub(crate) fn references() -> [Self; 5] {
+    pub fn references() -> [Self; 5] {
         [
             Self::of_once::<ReferenceKvsrv>(),
             Self::of_versions::<ReferenceKvsrv>(),

@@ -121,6 +121,14 @@ impl<S: Service> Service for Watched<S> {
         set(Some((self.server, labgob::encode(op))));
         let outcome = self.service.apply(op);
         set(None);
+        if matches!(outcome, Outcome::Done(_)) && !S::is_read(op) && self.sessions(op).is_none() {
+            let mut again = self.service.clone();
+            again.apply(op);
+            assert!(
+                again.save() == self.service.save(),
+                "{op:?} was done without a session, so a retry would repeat it: return its sessions"
+            );
+        }
         outcome
     }
 

@@ -5,9 +5,10 @@
 
 mod changes;
 pub(crate) mod list_monitor;
-pub(crate) mod refusals;
+mod refusals;
 
 pub use crate::store::group_cluster::clients::Clients;
+pub use refusals::check_refusals;
 
 use crate::Outcome;
 use crate::kv_cluster::Setup;
@@ -101,8 +102,8 @@ impl GatewayCluster {
         self.0.simulation.monitor(monitor);
     }
 
-    /// Lets a server run a program of this [level](kvraft_engine::Hosted::level) from its next start on, or of a higher one if its
-    /// disk needs that.
+    /// Lets a server run a program of this [level](kvraft_engine::Hosted::level) from its next
+    /// start on, or of a higher one if its disk needs that.
     pub fn set_level(&self, server: NodeId, level: u16) {
         self.0.levels[server.index()].set(level);
     }

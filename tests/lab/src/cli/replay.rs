@@ -6,7 +6,7 @@ mod recorded;
 mod recorded {
     use super::{Arguments, Console, Stop, bad};
 
-    pub fn replay(arguments: &Arguments, _: &mut Console<'_>) -> Result<u8, Stop> {
+    pub(crate) fn replay(arguments: &Arguments, _: &mut Console<'_>) -> Result<u8, Stop> {
         Err(bad(format!(
             "{} is a folder, but this program has no server to replay recordings with; use `lab` in the labs' repository",
             arguments.name

@@ -23,17 +23,19 @@ const LARGE_CIRCLES: &[(&str, usize)] = &[
     ("kvraft/replicated", 13),
     ("kvraft/server", 13),
     ("tests/linearizability", 14),
-    ("tests/harness", 55),
-    ("tests/scenarios", 30),
+    ("tests/harness", 33),
+    ("tests/scenarios", 27),
     ("tests/grader", 27),
 ];
 
 /// The file of each watched type, the start of its definition, and its most items or fields.
 const MAX_MEMBERS: &[(&str, &str, usize)] = &[
-    ("kvraft/src/rsm/service.rs", "pub trait Service:", 29),
+    ("kvraft/src/rsm/service.rs", "pub trait Service:", 17),
+    ("kvraft/replicated/engine/src/hosted.rs", "pub trait Hosted:", 44),
     ("kvraft/replicated/engine/src/server.rs", "pub struct Server<", 27),
     ("kvraft/server/redis/src/connection.rs", "pub struct Connection ", 24),
-    ("raft/src/consensus.rs", "pub trait Consensus", 34),
+    ("raft/src/consensus.rs", "pub trait Consensus", 15),
+    ("raft/src/beyond/extensions.rs", "pub trait Extensions", 14),
     // The traits between a socket and the gateway.
     ("labrpc/runtime/src/clients/frontend.rs", "pub trait Frontend", 21),
     ("labrpc/runtime/src/clients/extension.rs", "pub trait AdmissionControl", 9),

@@ -112,7 +112,7 @@ fn the_client_that_has_waited_longest_comes_first() {
 
 #[test]
 fn a_stuck_controller_is_marked() {
-    let [.., moves] = harness::internal::reference::kvsrv_solutions();
+    let [.., moves] = harness::kvsrv_cluster::KvsrvImpl::references();
     let report =
         report_of::<harness::kvsrv_cluster::KvsrvCluster>("static_shards_4b", moves, |lab| {
             Box::pin(async move {

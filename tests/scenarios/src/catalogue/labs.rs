@@ -247,17 +247,16 @@ pub(crate) mod foreign {
 mod reference {
     use crate::catalogue::{Case, Catalogue};
     use crate::fuzz::{FuzzTarget, System};
-    use crate::store::{scale, suites::groups};
-    use crate::suites;
-    use harness::internal::reference::kvsrv_solutions;
+    use crate::store::{self, scale, suites::groups};
     use harness::kv_cluster::KvImpl;
+    use harness::kvsrv_cluster::KvsrvImpl;
     use harness::raft_cluster::RaftImpl;
     use harness::shard_cluster::ShardImpl;
 
     impl Catalogue {
         /// Returns all scenarios, to test the reference implementation.
         pub fn reference() -> Self {
-            let [once, versions, counter, replicas, moves] = kvsrv_solutions();
+            let [once, versions, counter, replicas, moves] = KvsrvImpl::references();
             let whole = Self::raft(RaftImpl::reference())
                 .and(Self::kv(KvImpl::reference()))
                 .and(Self::master(ShardImpl::reference_master()))
@@ -266,7 +265,9 @@ mod reference {
                 .and(Self::versions(versions))
                 .and(Self::rsm(counter, replicas))
                 .and(Self::moves(moves))
-                .and(Self::new(suites::server().into_iter().map(|it| Case::of(it, ())).collect()))
+                .and(Self::new(
+                    store::suites::scenarios().into_iter().map(|it| Case::of(it, ())).collect(),
+                ))
                 .and(Self::new(
                     groups::scenarios().into_iter().map(|it| Case::of(it, ())).collect(),
                 ));

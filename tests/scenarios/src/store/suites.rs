@@ -11,10 +11,10 @@ mod restarts;
 mod updates;
 
 use crate::suites::scenarios;
-use harness::internal::reference::check_refusals;
 use harness::node::Node;
 use harness::run::Testbed;
 use harness::script::Script;
+use harness::store::gateway_cluster::check_refusals;
 use harness::store::gateway_cluster::{GatewayCluster, GatewayLab};
 use harness::{Outcome, ensure};
 use kvraft_store::{Command, Response};

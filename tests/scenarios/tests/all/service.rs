@@ -13,6 +13,8 @@ use std::process::{Command, Stdio};
 enum Bug {
     /// An addition that is requested twice is done twice.
     NoSessions,
+    /// The same, although it seems to have sessions.
+    ForgetsSessions,
     /// The state depends on the number of additions since the server's start.
     UnsavedState,
     /// Equal states are saved as different bytes.
@@ -62,6 +64,9 @@ impl Service for Counter {
     }
 
     fn sessions(&mut self, _: &Add) -> Option<&mut Sessions<u64>> {
+        if self.bug == Bug::ForgetsSessions {
+            self.sessions = Sessions::default();
+        }
         (self.bug != Bug::NoSessions).then_some(&mut self.sessions)
     }
 
@@ -176,7 +181,8 @@ fn failure<S: Service<Reply: PartialEq> + 'static>(
 #[test]
 fn a_failure_names_the_property_and_a_page() {
     let expected = [
-        (Bug::NoSessions, "\nlinearizability: not linearizable"),
+        (Bug::NoSessions, "Add was done without a session"),
+        (Bug::ForgetsSessions, "\nlinearizability: not linearizable"),
         (Bug::UnsavedState, "\nreplicas agree: n"),
         (Bug::HashMap, "use a `BTreeMap`"),
         (Bug::Panic, "and no faults.\n\npanic: at "),
@@ -210,6 +216,6 @@ fn an_endless_loop_is_reported_while_it_runs() {
     BufReader::new(test.stderr.take().expect("a pipe")).read_line(&mut line).expect("a line");
     test.kill().expect("it still runs");
     test.wait().expect("it has ended");
-    let expected = "seed 7: `apply` with Add(EndlessLoop), called by n";
+    let expected = "seed 7: `apply` with Add, called by n";
     assert!(line.starts_with(expected) && line.contains("has not returned for 5s"), "{line}");
 }

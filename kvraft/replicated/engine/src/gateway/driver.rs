@@ -32,7 +32,7 @@ impl<S: Hosted, R: Extensions> Gateway<S, R> {
         Some(outcome)
     }
 
-    /// Stops leading, although no other server has taken over: see [`Consensus::step_down`].
+    /// Stops leading, although no other server has taken over: see [`Extensions::step_down`].
     pub fn step_down(&mut self, cx: &mut Cx<'_, S, R>) {
         if let Some(calls) = &mut self.calls {
             calls.push(STEP_DOWN_CALL);

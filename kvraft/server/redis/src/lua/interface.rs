@@ -19,7 +19,7 @@ pub(crate) trait Commands {
 
 /// Why a script was ended. The caller undoes all writes, and drops the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stop {
+pub(crate) enum Stop {
     /// A method of [`Commands`] returned false.
     ByStore,
     /// The script needs too much memory, or too much of the thread's stack.

@@ -168,7 +168,8 @@ pub struct Parcel {
     pub entries: Vec<(Bytes, Bytes, Option<Duration>)>,
     /// Whether no keys follow.
     pub is_last: bool,
-    /// The sender's count of [writes](kvraft_engine::Once::writes) after it has given the slots away.
+    /// The sender's count of [writes](kvraft_engine::Once::writes) after it has given the slots
+    /// away.
     pub writes: u64,
     /// The last version that the sender has given to a [watched](Command::Watch) key.
     pub last_version: i64,

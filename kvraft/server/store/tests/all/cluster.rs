@@ -1,5 +1,5 @@
-//! Servers in a simulated world. Each kind of world takes long to compile, so there are only two: [`Cluster`], and
-//! gateways.
+//! Servers in a simulated world. Each kind of world takes long to compile, so there are only two:
+//! [`Cluster`], and gateways.
 
 use crate::short_forms::{DONE, put};
 use kvraft::rsm::{Clerk, ClientId, ClientMessage, Outcome};
@@ -44,7 +44,7 @@ impl Process for Actor {
         match (self, message) {
             (Self::Server(server), message) => server.on_message(cx, from, message),
             (Self::Clerk(clerk), Message::Client(ClientMessage::Reply(reply))) => {
-                clerk.on_reply(cx, from, reply)
+                clerk.on_reply(cx, from, reply);
             }
             (Self::Clerk(_), message) => panic!("a clerk has got {message:?}"),
         }
@@ -83,7 +83,8 @@ pub fn boot(seed: u64, servers: &'static [NodeId], config: &Config) -> Cluster {
     world
 }
 
-/// Starts a cluster that has a hundred keys. Returns its leader, too. See [`Config`] for the arguments.
+/// Starts a cluster that has a hundred keys. Returns its leader, too. See [`Config`] for the
+/// arguments.
 pub fn start_with(max_raft_state: usize, part_bytes: Option<usize>) -> (Cluster, NodeId) {
     let config = Config { shares_room: true, ..with_pre_vote(Some(max_raft_state), part_bytes) };
     let mut world = boot(1, &SERVERS, &config);

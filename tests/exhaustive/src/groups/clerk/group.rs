@@ -97,7 +97,7 @@ impl Group {
     }
 
     /// Returns the answer that a leader gives without a log entry, as with `Service::refuses` and
-    /// `Service::known_result`.
+    /// `Hosted::known_result`.
     pub(crate) fn early_answer(self, bounds: Bounds, request: Request) -> Option<Answer> {
         if request.route == Route::Unrouted {
             return None;

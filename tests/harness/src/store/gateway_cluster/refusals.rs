@@ -1,7 +1,8 @@
 //! Checks that a refused operation stays refused when its request is repeated.
 //!
-//! This needs a service that has [sessions](kvraft_engine::Hosted::sessions) for what it refuses, and the real server has none. The
-//! store alone has them. Once it is a group, it refuses a `Clear` without a route.
+//! This needs a service that has [sessions](kvraft_engine::Hosted::sessions) for what it refuses,
+//! and the real server has none. The store alone has them. Once it is a group, it refuses a `Clear`
+//! without a route.
 
 use crate::kv_cluster::{KvCluster, KvImpl, Setup};
 use crate::node::{KvClerk, Node};

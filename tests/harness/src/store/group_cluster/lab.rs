@@ -151,7 +151,7 @@ impl GroupLab {
     }
 
     /// Returns what `/health` of a server is made from, or `None` if the server is down.
-    pub(crate) async fn condition(&self, server: NodeId) -> Option<Condition> {
+    pub async fn condition(&self, server: NodeId) -> Option<Condition> {
         self.submit(server, ScriptCall::Condition, |it, _| it.condition.take()).await
     }
 
@@ -200,7 +200,7 @@ impl GroupLab {
     }
 
     /// Does what [`try_order`](Self::try_order) does, with an error that has a kind.
-    pub(crate) async fn give_order(&self, order: &Order) -> Result<(), admin::Error> {
+    pub async fn give_order(&self, order: &Order) -> Result<(), admin::Error> {
         let mut members = self.members();
         members.retain(|it| !matches!(order, Order::Join(new) if new == it));
         let through = self.rng(|rng| rng.pick(&members).copied());

@@ -30,7 +30,8 @@ const IDLE: Duration = Duration::from_millis(50);
 /// How long a client waits after a command without an answer.
 const AFTER_FAILURE: Duration = Duration::from_secs(1);
 
-/// The set of the parts that are messages about the list: see `kvraft/replicated/engine/src/encodings.rs`.
+/// The set of the parts that are messages about the list: see
+/// `kvraft/replicated/engine/src/encodings.rs`.
 const ABOUT_LIST: u64 = u64::MAX - 1;
 
 /// A message within a group, or between two groups.

@@ -5,7 +5,6 @@ mod losses;
 mod trouble;
 
 use crate::suites::scenarios;
-use harness::internal::reference::refusal_of;
 use harness::run::Testbed;
 use harness::store::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings};
 use harness::{Outcome, ensure};
@@ -224,7 +223,8 @@ async fn full_receivers_server(lab: GroupLab) -> Outcome {
     let (slot, receiver) = (large_slot(), server(&lab, 1));
     let stays = async |group, why| {
         let (order, node) = (Order::Move(slot..slot + 1, group), server(&lab, group));
-        let is_refused = refusal_of(&lab, &order).await == Some(ErrorKind::NoRoom);
+        let is_refused =
+            lab.give_order(&order).await.is_err_and(|it| *it.kind() == ErrorKind::NoRoom);
         ensure!(is_refused, "room for slots", "the plan can send a slot to a group {why}");
         // While the group can't be asked, the plan changes nevertheless.
         lab.stop_clients(true);

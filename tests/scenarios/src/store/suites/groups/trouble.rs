@@ -2,7 +2,6 @@
 
 use super::{begin_move, large_slot, leader, move_slot, server, settle, start, until};
 use super::{with_large_slot, without_clients};
-use harness::internal::reference;
 use harness::store::group_cluster::{GroupLab, LARGE};
 use harness::{Outcome, ensure};
 use kvraft::rsm;
@@ -83,13 +82,13 @@ pub(super) async fn cut_off_servers_server(lab: GroupLab) -> Outcome {
         }
         lab.send(own[0], delete("foo"), None).await.ok();
         lab.sleep_ms(15_000).await;
-        let condition = reference::condition(&lab, own[0]).await.unwrap_or_default();
+        let condition = lab.condition(own[0]).await.unwrap_or_default();
         let is_right = condition.silent.len() == 1 && condition.is_cut_off == is_cut_off;
         ensure!(is_right, "health", "with {losers:?} cut off, {} has {condition:?}", own[0]);
     }
     lab.end_faults(Network::reliable());
     lab.sleep_ms(1_000).await;
-    let condition = reference::condition(&lab, own[0]).await;
+    let condition = lab.condition(own[0]).await;
     let is_well = condition.as_ref().is_some_and(|it| it.silent.is_empty() && !it.is_cut_off);
     ensure!(is_well, "health", "without faults, {} has {condition:?}", own[0]);
     settle(&lab).await
