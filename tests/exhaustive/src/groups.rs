@@ -2,7 +2,7 @@
 //!
 //! Unlike in `shardkv`, each slot moves on its own and has a number that grows with each move, sessions stay with their
 //! groups, and groups forget sessions. These are the rules of `kvraft_store::sharding`.
-//! Only [`kvraft::handover`] is real code.
+//! Only [`kvraft_store::handover`] is real code.
 //! The rest is a model, in which a group applies a log entry in one step. Each [`Rule`] can be left out, to see what it prevents.
 //!
 //! A group may answer that it doesn't know the outcome of a write only if it has forgotten sessions, or if a session of `ONCE` is

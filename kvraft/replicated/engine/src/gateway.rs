@@ -35,7 +35,7 @@ type Cx<'a, S, R> = Context<'a, MessageOf<Once<S>, R>>;
 
 /// A replica that accepts operations from clients of its own and passes them to the leader.
 ///
-/// A [`Clerk`](super::Clerk) is a node of its own and searches for the leader. A gateway needs no
+/// A [`Clerk`](kvraft::rsm::Clerk) is a node of its own and searches for the leader. A gateway needs no
 /// search, because the Raft beside it knows the leader. While there is no leader, operations wait.
 ///
 /// Each client has a *session*, which does one operation at a time. The operations of a session are

@@ -75,7 +75,7 @@ pub(crate) enum PeerMessage {
 /// What surrounds a server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Host {
-    /// Nothing: its clients are [clerks](super::Clerk).
+    /// Nothing: its clients are [clerks](kvraft::rsm::Clerk).
     #[default]
     Clerks,
     Gateway,

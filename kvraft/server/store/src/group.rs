@@ -1,7 +1,7 @@
 //! A store whose keys are spread over several groups: what each group has in its log and in its
 //! state.
 //!
-//! A *group* is an ordinary cluster. It owns some of the [slots](crate::slots). Each slot has a
+//! A *group* is an ordinary cluster. It owns some of the [slots](kvraft_engine::slots). Each slot has a
 //! number that grows with each move, and a move is three entries in the logs:
 //!
 //! ```text

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | a request | its server, which sends it in a `Command::Large` |
 //! | the response to a read | its server, which sends the read again in a `Command::Large` |
-//! | the string that a write leaves, or the values that it returns | the leader, [here](may_exceed_limits) |
+//! | the string that a write leaves, or the values that it returns | the leader, here |
 //! | the effects or the reply of a call | the leader's executor |
 
 use super::properties::{Access, MAX_DELETION};

@@ -20,7 +20,7 @@ const SECTIONS: [u8; 3] = [NO_NUMBER; 3];
 #[derive(Serialize, Deserialize)]
 enum Section {
     Levels(Levels, Ticks),
-    /// With [Raft's part](Consensus::rest_of_memory).
+    /// With [Raft's part](Recordable::rest_of_memory).
     Members(Box<Changes>, Vec<u8>),
     Retention(Retention),
     Urgent(Index),

@@ -25,7 +25,7 @@ pub enum GroupOp {
     /// the order of their slots.
     ///
     /// A command for a [whole](crate::Store::is_whole) database is a [`Command::In`], also
-    /// for number 0. Its route has only [that database's slot](crate::slots::slot_of_database).
+    /// for number 0. Its route has only [that database's slot](kvraft_engine::slots::slot_of_database).
     Client {
         /// What the sender knows of the slots.
         route: Route,

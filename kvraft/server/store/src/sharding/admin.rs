@@ -325,7 +325,7 @@ impl<T: Transport> Admin<T> {
         self.change(&now.plan, plan).await
     }
 
-    /// Moves some slots to a group, with the [databases](crate::slots::slot_of_database) in them.
+    /// Moves some slots to a group, with the [databases](kvraft_engine::slots::slot_of_database) in them.
     pub async fn try_move_slots(
         &mut self,
         servers: &[String],
