@@ -61,5 +61,5 @@ pub use machine::Client;
 pub mod internal {
     pub use super::caller::Caller;
     pub use super::commands::request_of;
-    pub use super::protocol::{Effect, Hosted, Request, Settings};
+    pub use super::protocol::{Effect, Request, Service, Settings};
 }

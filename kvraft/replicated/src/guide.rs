@@ -19,7 +19,7 @@ These pages are in the folder `docs` of this package's repository.
 | measurements | `internals/PERFORMANCE.md` |
 
 The repository's `README.md` explains installation, and its `CHANGELOG.md` has the upgrade steps.
-The guide to writing a `Hosted` is the module `guide` of the package `kvraft-server`.
+The guide to writing a `Service` is the module `guide` of the package `kvraft-server`.
 "]
 
 #[doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/tables.txt"))]

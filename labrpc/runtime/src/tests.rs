@@ -459,8 +459,11 @@ fn the_system_notices_when_the_other_side_has_crashed() {
 fn silent_strangers_hold_nothing_for_long() {
     let folder = certificates(3);
     let servers = Servers::start(1, 3, Some(folder.path()));
-    let _others =
-        [1, 2].map(|it| accept_encrypted(&servers.occupy(it.into()), &folder, it).unwrap());
+    let _others = [1, 2].map(|it| {
+        let mut other = accept_encrypted(&servers.occupy(it.into()), &folder, it).unwrap();
+        confirm(&mut other);
+        other
+    });
     let introduced = servers.connect();
     assert_eq!(servers.introduce(1, encrypt(&folder, 1, introduced.try_clone().unwrap())), "");
     // There is room for 16, so the first leaves before its 3 s are over. A slow host tries again.

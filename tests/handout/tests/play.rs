@@ -163,7 +163,7 @@ impl Playground {
 
 /// One test, because all steps share one hand-out and its build.
 #[test]
-#[ignore = "takes a minute, because it compiles a hand-out"]
+#[ignore = "needs a browser, and takes a minute, because it compiles a hand-out"]
 fn a_student_debugs_a_wrong_raft_in_a_browser() {
     let student = Student::new();
     let features = student.output("tree --depth 1 --format {f}", 0);

@@ -6,7 +6,7 @@
 //! | `playground` | [`clients`], to drive clients without a script |
 //! | `golab` | [`Foreign`], [`note_at_end`] |
 //! | `lab` | [`has_stopped`], [`read_printed_with`] |
-//! | `scenarios` | [`add_note`], [`names`], [`run_and_examine`], [`UNDECIDED`], [`will_stop`], and the methods in `gateway_cluster/changes.rs` |
+//! | `scenarios` | [`add_note`], [`names`], [`run_and_examine`], [`UNDECIDED`], [`will_stop`] |
 //! | `scenarios`, with the feature `lab2` | `ManualCluster` |
 //! | `lab`, with the feature `play` | `ManualCluster`, and its `Listener` |
 

@@ -82,7 +82,7 @@ pub mod cluster;
 
 pub use cli::main;
 pub use harness::kv_cluster::Lab3;
-#[cfg(feature = "moves")]
+#[cfg(feature = "reference-rsm")]
 pub use harness::kvsrv_cluster::ReferenceRsm;
 pub use harness::kvsrv_cluster::{MovesLab, OnceLab, RsmLab, VersionsLab};
 pub use harness::node::{GroupStatus, KvClerk, LabServer, MasterClerk};

@@ -178,7 +178,7 @@ impl fmt::Display for HostError {
             ),
             Self::FolderOfService(folder) => write!(
                 f,
-                "{} has the data of a `Hosted` or of the key/value store, which this program \
+                "{} has the data of a `Service` or of the key/value store, which this program \
                  can't read. Use another directory",
                 folder.display()
             ),

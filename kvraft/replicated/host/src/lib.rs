@@ -1,4 +1,4 @@
-//! Runs any [`Hosted`](kvraft_engine::Hosted) on a real server, and has the operator's commands.
+//! Runs any [`Service`](kvraft::rsm::Service) on a real server, and has the operator's commands.
 //!
 //! Users get the promised items through `replicated` and `kvraft-server`. The other items serve
 //! the packages of this workspace, and may change.

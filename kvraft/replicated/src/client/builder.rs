@@ -3,7 +3,7 @@
 use super::driver::Driver;
 use super::error::{Error, ErrorKind};
 use super::handle::Handle;
-use super::protocol::{Hosted, Settings};
+use super::protocol::{Service, Settings};
 use crate::replica::builder::MAX_TIMEOUT;
 use kvraft_host::host_and_port;
 use runtime::internal::Poller;
@@ -24,7 +24,7 @@ pub struct Builder<C> {
 
 impl<C> Builder<C> {
     pub(super) fn new(
-        service: Hosted,
+        service: Service,
         servers: impl IntoIterator<Item: ToString>,
         wrap: fn(Handle) -> C,
     ) -> Self {
@@ -91,7 +91,7 @@ impl<C> Builder<C> {
             }
             host_and_port(server)?;
         }
-        if *service != Hosted::Machine && user.is_some() && password.is_none() {
+        if *service != Service::Machine && user.is_some() && password.is_none() {
             return Err("`user` needs a `password`".into());
         }
         if timeout.is_zero() {

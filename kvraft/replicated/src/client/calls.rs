@@ -6,7 +6,7 @@
 use super::call::{Call, Next, Sessions};
 use super::connection::{Connection, Sent};
 use super::error::{Error, ErrorKind};
-use super::protocol::Hosted;
+use super::protocol::Service;
 use super::queue::{Queue, Rank};
 use super::route::{GroupId, Target};
 use super::topology::Topology;
@@ -264,7 +264,8 @@ impl Calls {
         while to.has_room()
             && let Some(tag) = self.queues.get_mut(&target).and_then(|it| it.ready.pop_first())
         {
-            let may_be_overloaded = to.service == Hosted::Machine && self.running.len() > FEW_CALLS;
+            let may_be_overloaded =
+                to.service == Service::Machine && self.running.len() > FEW_CALLS;
             let running = self.running.get_mut(&tag).expect("a queued call is running");
             let is_too_late =
                 may_be_overloaded && running.is_too_late(self.queues[&target].latency, now);

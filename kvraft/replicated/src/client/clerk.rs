@@ -4,7 +4,7 @@ use super::builder::Builder;
 use super::commands::request_of;
 use super::error::Error;
 use super::handle::Handle;
-use super::protocol::{Effect, Hosted, Request};
+use super::protocol::{Effect, Request, Service};
 use crate::Pending;
 use kvraft_host::resp::Value;
 use std::time::Duration;
@@ -32,7 +32,7 @@ impl Clerk {
 
     /// Begins the options of a clerk.
     pub fn builder(servers: impl IntoIterator<Item: ToString>) -> Builder<Self> {
-        Builder::new(Hosted::Store { database: 0 }, servers, Self)
+        Builder::new(Service::Store { database: 0 }, servers, Self)
     }
 
     /// Returns a clone whose calls have another [timeout](Builder::timeout). That is cheap enough
@@ -98,7 +98,7 @@ impl Builder<Clerk> {
 
     /// Selects a database, from 0 to 63. The default is 0.
     pub fn database(mut self, database: u8) -> Self {
-        self.settings.service = Hosted::Store { database };
+        self.settings.service = Service::Store { database };
         self
     }
 

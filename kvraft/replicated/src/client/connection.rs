@@ -3,7 +3,7 @@
 
 use super::call::{Call, silence_limit};
 use super::error::{Error, ErrorKind};
-use super::protocol::{Attempt, Hosted, Settings, Verdict};
+use super::protocol::{Attempt, Service, Settings, Verdict};
 use super::report::{MAX_INFO, ServerReport};
 use super::route::Run;
 use kvraft_host::Sockets;
@@ -36,7 +36,7 @@ pub(crate) struct Connection {
     silence_limit: Duration,
     /// The version of the routes that it has fetched, or `None` if it fetches none.
     routes_version: Option<u64>,
-    pub service: Hosted,
+    pub service: Service,
     stage: Stage,
     decoder: Decoder,
     writer: Writer,
@@ -82,7 +82,7 @@ impl Connection {
     ) -> Self {
         let mut greeting = Writer::default();
         let replies = settings.write_login(&mut greeting);
-        if settings.service != Hosted::Machine {
+        if settings.service != Service::Machine {
             greeting.bulks(&["CLIENT", "CAPA", "script-errors"]);
         }
         write_question(&mut greeting);
@@ -189,13 +189,13 @@ impl Connection {
                 (Stage::Login { replies: replies @ 2.. }, _) => {
                     Stage::Login { replies: replies - 1 }
                 }
-                (Stage::Login { .. }, _) if self.service != Hosted::Machine => Stage::Capabilities,
+                (Stage::Login { .. }, _) if self.service != Service::Machine => Stage::Capabilities,
                 // An outdated server refuses `CLIENT CAPA`. Its report leads to a clearer error.
                 (Stage::Login { .. } | Stage::Capabilities, _) => Stage::Info,
                 (Stage::Info, info) => Stage::Session { info },
                 (Stage::Session { info }, session) => {
                     let report = ServerReport::parse(&info, &session).ok_or_else(foreign)?;
-                    if self.service != Hosted::Machine && report.routes_version.is_none() {
+                    if self.service != Service::Machine && report.routes_version.is_none() {
                         return Err(outdated());
                     }
                     let version = report.routes_version.unwrap_or(0);
@@ -238,7 +238,7 @@ impl Connection {
 
     fn match_reply(&mut self, mut value: Value) -> Result<Event, Error> {
         let mut place = None;
-        if self.service != Hosted::Machine {
+        if self.service != Service::Machine {
             place = Some(0);
         } else if let Value::Array(pair) = &mut value
             && let [Value::Integer(id), _] = pair[..]
@@ -276,7 +276,7 @@ fn outdated() -> Error {
     Error::new(ErrorKind::WrongServer, message)
 }
 
-fn explain_login(error: &str, service: Hosted) -> Error {
+fn explain_login(error: &str, service: Service) -> Error {
     let known = ErrorReply::parse(error);
     if known == Some(ErrorReply::NoKeys) {
         let message = "it isn't a store, and takes calls only from a `Client`, if its program \
@@ -288,8 +288,8 @@ fn explain_login(error: &str, service: Hosted) -> Error {
         Error::new(ErrorKind::Denied, "it needs a login: give the client a `password`")
     } else if known == Some(ErrorReply::WrongPassword) {
         let needed = match service {
-            Hosted::Machine => "a `Client` needs the `client_password` of a `Replica`",
-            Hosted::Store { .. } => "a `Clerk` needs the password of a store, or of its `user`",
+            Service::Machine => "a `Client` needs the `client_password` of a `Replica`",
+            Service::Store { .. } => "a `Clerk` needs the password of a store, or of its `user`",
         };
         Error::new(ErrorKind::Denied, format!("it answers WRONGPASS: {needed}"))
     } else if Verdict::of(error) == Verdict::Refused {

@@ -3,7 +3,7 @@
 use super::builder::Builder;
 use super::error::{Error, ErrorKind};
 use super::handle::Handle;
-use super::protocol::{Effect, Hosted, Request, USER};
+use super::protocol::{Effect, Request, Service, USER};
 use crate::replica::ops::encode;
 use crate::state::cbor::{self, OP_DEPTH, STATE_DEPTH};
 use crate::{Machine, Pending, Queryable};
@@ -40,7 +40,7 @@ impl<M: Machine> Client<M> {
     /// Begins the options of a client.
     pub fn builder(servers: impl IntoIterator<Item: ToString>) -> Builder<Self> {
         let wrap = |handle| Self { handle, machine: PhantomData };
-        let mut builder = Builder::new(Hosted::Machine, servers, wrap);
+        let mut builder = Builder::new(Service::Machine, servers, wrap);
         builder.settings.user = Some(USER.into());
         builder
     }

@@ -31,7 +31,7 @@ const MAX_STORE_CONNECTIONS: usize = 512;
 
 /// What the servers run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hosted {
+pub enum Service {
     /// The key/value store.
     Store {
         /// The database that each connection selects.
@@ -41,7 +41,7 @@ pub enum Hosted {
     Machine,
 }
 
-impl Hosted {
+impl Service {
     pub(super) fn calls_per_connection(self) -> usize {
         if self == Self::Machine { MAX_MACHINE_CALLS } else { 1 }
     }
@@ -56,7 +56,7 @@ impl Hosted {
 #[derive(Clone)]
 pub struct Settings {
     /// What the servers run.
-    pub service: Hosted,
+    pub service: Service,
     /// The addresses of the servers to ask first.
     pub servers: Vec<String>,
     /// The name for the login, unless it is the default user.
@@ -73,7 +73,7 @@ pub struct Settings {
 
 impl Settings {
     /// Returns the default options.
-    pub fn new(service: Hosted, servers: Vec<String>) -> Self {
+    pub fn new(service: Service, servers: Vec<String>) -> Self {
         let timeout = Duration::from_secs(30);
         Self { service, servers, user: None, password: None, cluster: None, store: None, timeout }
     }
@@ -86,8 +86,8 @@ impl Settings {
             (_, None) => {}
         }
         match self.service {
-            Hosted::Store { database } => writer.bulks(&["SELECT", &database.to_string()]),
-            Hosted::Machine => writer.bulks(&["CALLS"]),
+            Service::Store { database } => writer.bulks(&["SELECT", &database.to_string()]),
+            Service::Machine => writer.bulks(&["CALLS"]),
         }
         1 + usize::from(self.password.is_some())
     }
@@ -181,9 +181,9 @@ impl Request {
         self.encoded.len().max(MIN_BYTES)
     }
 
-    pub(super) fn write(&self, service: Hosted, tag: u64, id: Option<Attempt>, to: &mut Writer) {
+    pub(super) fn write(&self, service: Service, tag: u64, id: Option<Attempt>, to: &mut Writer) {
         let words = self.words + if id.is_some() { 2 } else { 0 };
-        if service == Hosted::Machine {
+        if service == Service::Machine {
             to.array(words + 2);
             to.bulk(if id.is_some() { b"CALL" } else { b"QUERY" });
             to.bulk(tag.to_string().as_bytes());

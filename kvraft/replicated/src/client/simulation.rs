@@ -7,7 +7,7 @@ mod server;
 mod wires;
 
 use super::calls::OnResult;
-use super::internal::{Caller, Effect, Hosted, Request, Settings};
+use super::internal::{Caller, Effect, Request, Service, Settings};
 use super::protocol::USER;
 use super::{Error, ErrorKind, Value};
 use crate::replica::ops::encode;
@@ -67,7 +67,7 @@ impl<'a> Run<'a> {
             user: Some(USER.into()),
             password: Some(PASSWORD.into()),
             timeout,
-            ..Settings::new(Hosted::Machine, vec![address(OLD.index())])
+            ..Settings::new(Service::Machine, vec![address(OLD.index())])
         };
         Self {
             world,

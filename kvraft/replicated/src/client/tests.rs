@@ -36,7 +36,7 @@ fn a_reply_that_is_too_long_to_remember_comes_from_the_first_server() {
 #[test]
 fn a_write_that_fails_halfway_may_be_done_and_is_not_repeated() {
     for (command, error) in [
-        ("EVAL", "-ERR with groups, this script fails"),
+        ("EVAL", "-SCRIPTERROR ERR with groups, this script fails"),
         ("EVAL", "-SCRIPTERROR NOSCRIPT says this script"),
         ("EVAL", "-SCRIPTERROR UNKNOWN outcome of the payment"),
         ("EVAL", "-SCRIPTERROR REROUTE 0-9 1 ga"),

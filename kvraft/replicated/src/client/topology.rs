@@ -2,7 +2,7 @@
 //! servers that have reported it.
 
 use super::error::{Error, ErrorKind};
-use super::protocol::{Hosted, Needs, Request, Settings};
+use super::protocol::{Needs, Request, Service, Settings};
 use super::report::{MAX_INFO, ServerReport, StoreReport};
 use super::route::{GroupId, Pin, Route, Run, Target};
 use kvraft_engine::slots::{BySlot, SLOTS, Slot, slot_of_database};
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 const MAX_GROUPS: usize = 2 * SLOTS as usize;
 
 pub(crate) struct Topology {
-    service: Hosted,
+    service: Service,
     /// The cluster to which the client has first connected, or which the user has named.
     pub cluster: Option<u64>,
     /// The id of its store, if that has groups.
@@ -143,7 +143,7 @@ impl Topology {
 
     /// Returns whether the keys of the client's database are spread over the groups.
     pub(crate) fn is_split(&self) -> bool {
-        self.is_split && self.service == Hosted::Store { database: 0 }
+        self.is_split && self.service == Service::Store { database: 0 }
     }
 
     pub(crate) fn group_of(&self, cluster: u64) -> Option<GroupId> {
@@ -165,7 +165,7 @@ impl Topology {
 
     /// Returns the slot of a request, or `None` if it belongs to no single group.
     pub(crate) fn slot(&self, request: &Request) -> Option<Slot> {
-        let Hosted::Store { database } = self.service else { return None };
+        let Service::Store { database } = self.service else { return None };
         match request.needs {
             Needs::Slot(_) | Needs::Database if !self.is_split() => {
                 Some(slot_of_database(database))
@@ -177,7 +177,7 @@ impl Topology {
 
     /// Returns where a request belongs now, if that is known.
     pub(crate) fn pin(&self, request: &Request) -> Option<Pin> {
-        if self.service == Hosted::Machine {
+        if self.service == Service::Machine {
             return None;
         }
         if !self.has_groups() {

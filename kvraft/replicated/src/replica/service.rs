@@ -1,4 +1,4 @@
-//! Makes a [`Hosted`] of a [`Machine`].
+//! Makes a [`Hosted`] service of a [`Machine`].
 
 mod snapshot;
 

@@ -74,7 +74,7 @@ fn a_backup_from_a_minority_is_only_salvaged() {
     drop(servers);
     let (file, folders) = (cluster.path(9), [cluster.path(1)]);
     let error = replicated::backup_folders(&file, &folders, Flags::default()).unwrap_err();
-    assert!(error.to_string().contains("no majority") && !file.exists(), "{error}");
+    assert!(error.to_string().contains("not a majority") && !file.exists(), "{error}");
     let report = replicated::salvage_folders(&file, &folders, Flags::default()).unwrap();
     assert!(!report.has_majority && report.losses.len() == 1, "{report:?}");
 }

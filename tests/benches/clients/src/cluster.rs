@@ -17,7 +17,7 @@ use support::servers::KillOnDrop;
 use tempfile::TempDir;
 
 #[derive(Clone, Copy)]
-pub enum Hosted<'a> {
+pub enum Service<'a> {
     Store { kvraft: &'a str },
     Machine,
 }
@@ -41,10 +41,10 @@ pub fn prepare_cuts() -> Result {
 }
 
 impl Cluster {
-    pub fn start(service: Hosted, first_port: u16, size: u16) -> Result<Self> {
+    pub fn start(service: Service, first_port: u16, size: u16) -> Result<Self> {
         let (program, is_store) = match service {
-            Hosted::Store { kvraft } => (PathBuf::from(kvraft), true),
-            Hosted::Machine => (std::env::current_exe()?, false),
+            Service::Store { kvraft } => (PathBuf::from(kvraft), true),
+            Service::Machine => (std::env::current_exe()?, false),
         };
         let folder =
             tempfile::Builder::new().permissions(Permissions::from_mode(0o755)).tempdir()?;

@@ -2,7 +2,7 @@
 
 use crate::Result;
 use crate::appenders::{Appender, RedisRs, Replicated};
-use crate::cluster::{self, Cluster, Hosted};
+use crate::cluster::{self, Cluster, Service};
 use crate::groups::{self, Layout, Mover};
 use crate::history::{History, TAG, Totals};
 use replicated::{Clerk, Client};
@@ -165,9 +165,9 @@ impl Servers {
     fn start(kvraft: &str, mode: Mode) -> Result<Self> {
         cluster::prepare_cuts()?;
         let groups = match mode {
-            Mode::Store => vec![Cluster::start(Hosted::Store { kvraft }, 7001, 3)?],
+            Mode::Store => vec![Cluster::start(Service::Store { kvraft }, 7001, 3)?],
             Mode::Groups(layout) => groups::start(kvraft, 2, 3, layout)?,
-            Mode::Machine => vec![Cluster::start(Hosted::Machine, 7001, 3)?],
+            Mode::Machine => vec![Cluster::start(Service::Machine, 7001, 3)?],
         };
         Ok(Self { mode, groups })
     }

@@ -1,6 +1,6 @@
 //! Starts a store with several groups, and moves its keys.
 
-use crate::cluster::{Cluster, Hosted};
+use crate::cluster::{Cluster, Service};
 use crate::{Result, run};
 
 /// How database 0 is placed.
@@ -18,7 +18,7 @@ pub fn start(kvraft: &str, count: u16, size: u16, layout: Layout) -> Result<Vec<
     };
     let mut groups = Vec::new();
     for index in 0..count {
-        let mut group = Cluster::start(Hosted::Store { kvraft }, 7001 + 100 * index, size)?;
+        let mut group = Cluster::start(Service::Store { kvraft }, 7001 + 100 * index, size)?;
         group.is_group = count > 1;
         groups.push(group);
     }

@@ -1,6 +1,6 @@
 //! Compares the rate of each client with the rate that the servers reach without it.
 
-use crate::cluster::{Cluster, Hosted};
+use crate::cluster::{Cluster, Service};
 use crate::{Result, run};
 use replicated::{At, Clerk, Client, Machine, Pending, Replica};
 use serde::{Deserialize, Serialize};
@@ -32,7 +32,7 @@ pub fn measure(kvraft: &str, time: Duration) -> Result {
 }
 
 fn store(kvraft: &str, value: &str, time: Duration) -> Result {
-    let mut cluster = Cluster::start(Hosted::Store { kvraft }, 7001, 3)?;
+    let mut cluster = Cluster::start(Service::Store { kvraft }, 7001, 3)?;
     let clerk = Clerk::connect(cluster.addresses())?;
     // These are the keys of redis-benchmark.
     let puts = || rate(|| clerk.put(format!("key:{:012}", fastrand::usize(..KEYS)), value));

@@ -23,8 +23,8 @@ pub(crate) const FOUNDERS: u16 = 3;
 
 pub(crate) const PASSWORD: &str = "for clients";
 
-type Hosted = MachineService<Text>;
-type Cx<'a> = Context<'a, ServerMessage<Hosted>>;
+type Service = MachineService<Text>;
+type Cx<'a> = Context<'a, ServerMessage<Service>>;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Text(pub String);
@@ -58,9 +58,9 @@ impl Intake<Text> for Sender<Request<Text>> {
     }
 }
 
-impl Metrics<Hosted> for Woken {}
+impl Metrics<Service> for Woken {}
 
-impl Dispatch<Hosted> for Woken {
+impl Dispatch<Service> for Woken {
     fn take_woken(&mut self, clients: &mut Vec<usize>) {
         self.take(clients);
     }
@@ -71,7 +71,7 @@ pub(crate) fn address(server: usize) -> String {
 }
 
 pub(crate) struct Node {
-    pub server: Server<Hosted>,
+    pub server: Server<Service>,
     pub requests: Requests<Text>,
     /// The bytes for each connection.
     pub output: RefCell<Vec<(usize, Vec<u8>)>>,
@@ -85,7 +85,7 @@ impl Node {
         let id = cx.me.index() + 1;
         let builder = Builder::new(id, Vec::new()).log_limit(4_000);
         let builder = builder.serve_calls().serve_queries().client_password(PASSWORD);
-        let setup = Setup::of::<Hosted>(FOUNDERS, builder.options.config(), 0);
+        let setup = Setup::of::<Service>(FOUNDERS, builder.options.config(), 0);
         let mut server = setup.boot(cx, MachineService::new(Text::default()).unwrap());
         server.embed();
         let ((sender, inbox), woken) = (channel(), Woken::default());
@@ -108,7 +108,7 @@ impl Node {
         Self { server, requests, output: RefCell::default(), frontend, inbox, woken }
     }
 
-    pub(crate) fn port(&mut self) -> &mut dyn Frontend<Server<Hosted>> {
+    pub(crate) fn port(&mut self) -> &mut dyn Frontend<Server<Service>> {
         &mut self.frontend
     }
 
@@ -131,7 +131,7 @@ impl Node {
 }
 
 impl Process for Node {
-    type Message = ServerMessage<Hosted>;
+    type Message = ServerMessage<Service>;
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Self::Message) {
         self.server.on_message(cx, from, message);

@@ -1,6 +1,6 @@
 //! Scripted servers, and a clerk's core that calls them.
 
-use crate::client::internal::{Caller, Hosted, Settings, request_of};
+use crate::client::internal::{Caller, Service, Settings, request_of};
 use crate::client::{Error, Value};
 use kvraft_host::Sockets;
 use labrpc::Instant;
@@ -147,7 +147,7 @@ impl Test {
     ) -> Self {
         let network = Network { servers: servers.into(), ..Network::default() };
         let addresses = (0..network.servers.len()).map(|it| format!("s:{it}")).collect();
-        let mut settings = Settings::new(Hosted::Store { database: 0 }, addresses);
+        let mut settings = Settings::new(Service::Store { database: 0 }, addresses);
         change(&mut settings);
         let timeout = settings.timeout;
         Self { network, caller: Caller::new(settings, 0, Instant::ZERO), timeout, last_tag: 0 }

@@ -12,7 +12,7 @@ use crate::planted::Planted;
 use crate::words::KEYS;
 use call::{Action, Call, Claim, LONG_TIMEOUT, Op};
 use labrpc::{Instant, NodeId, Rng, SimTime};
-use replicated::client::internal::{Caller, Hosted, Settings, request_of};
+use replicated::client::internal::{Caller, Service, Settings, request_of};
 use replicated::client::{Error, ErrorKind, Value};
 use std::sync::mpsc::channel;
 use std::time::Duration;
@@ -176,7 +176,7 @@ impl Clerk {
         if rng.chance(1, 3) {
             given.truncate(1);
         }
-        let service = Hosted::Store { database: case.database_of(0) };
+        let service = Service::Store { database: case.database_of(0) };
         let mut settings = Settings::new(service, given.iter().copied().map(address).collect());
         settings.timeout = timeout;
         Self {

@@ -7,7 +7,7 @@ use super::wires::{Host, address};
 use crate::case::Case;
 use crate::history::Failure;
 use labrpc::{Rng, Trace};
-use replicated::client::internal::{Caller, Hosted, Settings, request_of};
+use replicated::client::internal::{Caller, Service, Settings, request_of};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ pub fn count_puts(groups: u16, time: Duration) -> Result<u32, Failure> {
     cluster.start()?;
 
     let addresses = case.group(0).into_iter().map(address).collect();
-    let settings = Settings::new(Hosted::Store { database: 0 }, addresses);
+    let settings = Settings::new(Service::Store { database: 0 }, addresses);
     let mut rng = Rng::new(case.seed);
     let mut callers = Vec::new();
     // Has a clerk's number for each put that this clerk may begin.

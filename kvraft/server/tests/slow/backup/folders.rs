@@ -184,8 +184,8 @@ fn a_directory_counts_for_a_majority_only_if_its_end_is_proven() {
         (inside, true, 1, [damage, "--salvage"]),
         (between, false, 1, [damage, "--salvage"]),
         // A crash leaves the same files if the segment was full.
-        (between, true, 1, [unproven, "no majority"]),
-        (bytes.len(), false, 1, [unproven, "no majority"]),
+        (between, true, 1, [unproven, "not a majority"]),
+        (bytes.len(), false, 1, [unproven, "not a majority"]),
     ] {
         copy_folder(&good, &bad);
         fs::write(bad.join("segment-00000001"), &bytes[..length]).unwrap();
@@ -196,7 +196,7 @@ fn a_directory_counts_for_a_majority_only_if_its_end_is_proven() {
         expect_backup(&machine, "bad 3", status, &parts);
         expect_backup(&machine, "bad 2 3", 0, &["are a majority"]);
     }
-    expect_backup(&machine, "3", 1, &["no majority", "--salvage"]);
+    expect_backup(&machine, "3", 1, &["not a majority", "--salvage"]);
     expect_backup(&machine, "3 --salvage", 3, &["may be missing"]);
 }
 

@@ -12,8 +12,6 @@ use raft::Members;
 /// The pause between two questions of an operator, in milliseconds.
 const PAUSE_MS: u64 = 40;
 
-// Only for `scenarios`: see `internal`.
-#[doc(hidden)]
 impl GatewayLab {
     /// Provides this many machines for new servers. They have no disks until they [start](Self::start_new). Call this first.
     pub fn allow_changes(&self, machines: usize) {
