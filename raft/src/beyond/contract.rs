@@ -25,7 +25,7 @@ const SHOWN_CALLS: usize = 12;
 /// ```
 /// // This disk is in memory, so it needs no sync, and a restart loses nothing.
 /// raft::check_persister(raft::labrpc::Disk::default(), |_| {}, |disk| disk)?;
-/// # Ok::<(), raft::PersisterError>(())
+/// # Ok::<(), raft::beyond::PersisterError>(())
 /// ```
 ///
 /// # Panics

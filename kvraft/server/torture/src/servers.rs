@@ -191,6 +191,8 @@ impl Servers {
         });
         // Only this program can do something to the syncs.
         let syncs = earlier.is_none().then(|| ["--syncs".into(), self.syncs(server)]);
+        // Only the version that has made a recording can replay it.
+        let records = self.records && earlier.is_none();
         let start = || {
             fs::create_dir_all(&folder)?;
             let log = File::options().create(true).append(true).open(self.log(server))?;
@@ -202,7 +204,7 @@ impl Servers {
                 .args(["--peers", &self.peers(), "--log-limit", &self.log_limit.to_string()])
                 .args(syncs.into_iter().flatten())
                 .args(["--part-bytes", &self.part_bytes.to_string()])
-                .args(self.records.then(|| format!("--record={}", recordings::LIMIT)))
+                .args(records.then(|| format!("--record={}", recordings::LIMIT)))
                 .arg("--data")
                 .arg(&folder)
                 .args(listen.iter().flat_map(|it| ["--listen", it]))

@@ -34,6 +34,8 @@ struct Counter {
     since_start: u64,
     tens: u64,
     counts: HashSet,
+    #[serde(skip)]
+    forgotten: Sessions<u64>,
     sessions: Sessions<u64>,
 }
 
@@ -65,7 +67,8 @@ impl Service for Counter {
 
     fn sessions(&mut self, _: &Add) -> Option<&mut Sessions<u64>> {
         if self.bug == Bug::ForgetsSessions {
-            self.sessions = Sessions::default();
+            self.forgotten = Sessions::default();
+            return Some(&mut self.forgotten);
         }
         (self.bug != Bug::NoSessions).then_some(&mut self.sessions)
     }
@@ -155,7 +158,15 @@ fn reads_alone_test_nothing() {
 
 fn counter(bug: Bug) -> Counter {
     let (counts, sessions) = (HashSet::default(), Sessions::default());
-    Counter { bug, count: 0, since_start: 0, tens: 0, counts, sessions }
+    Counter {
+        bug,
+        count: 0,
+        since_start: 0,
+        tens: 0,
+        counts,
+        forgotten: Sessions::default(),
+        sessions,
+    }
 }
 
 /// Tests a service that fails, deletes the page and the trace, and returns the message.
