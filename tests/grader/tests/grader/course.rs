@@ -195,7 +195,7 @@ fn the_textbook_solution_gets_all_points_from_an_autograder_that_compiles_nothin
         . source/setup.sh"#;
     // All shared code is a part of `lab` or `judge`, so compiling any of it again fails. The
     // changed files are newer than the build, as they can be in a copy of an image.
-    const GRADE: &str = "echo broken | tee source/labs/tests/{lab,judge}/src/lib.rs
+    const GRADE: &str = "echo broken | tee source/labs/tests/{lab,grader/judge}/src/lib.rs
         env -i PATH=/usr/bin:/bin CARGO_TARGET_DIR=other AUTOGRADER=. \\
             bash source/run_autograder > log
         grep 'hidden seeds: 1, .* safety cap: 70%' log

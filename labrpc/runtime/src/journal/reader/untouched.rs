@@ -23,7 +23,7 @@ pub(crate) fn open(path: &Path) -> io::Result<File> {
 }
 
 #[cfg(not(target_os = "linux"))]
-pub fn open(path: &Path) -> io::Result<File> {
+pub(crate) fn open(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
@@ -39,7 +39,7 @@ pub(crate) fn names(folder: &Path) -> io::Result<Vec<OsString>> {
 
 /// Returns the names in a directory.
 #[cfg(not(target_os = "linux"))]
-pub fn names(folder: &Path) -> io::Result<Vec<OsString>> {
+pub(crate) fn names(folder: &Path) -> io::Result<Vec<OsString>> {
     std::fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name())).collect()
 }
 
