@@ -141,7 +141,7 @@ impl Clerk {
     pub fn start<M>(&mut self, cx: &mut Context<'_, Message<M>>, op: kv::Op) {
         assert!(self.call.is_none(), "an operation is still in progress: {:?}", self.call);
         self.reply = None;
-        // A far longer one would fit into no log, so no group would ever answer.
+        // An operation that fits into no log entry would never get an answer.
         if is_too_large(&op) {
             self.reply = Some(Err(Failure::TooLarge));
             return;

@@ -290,6 +290,7 @@ impl TestServer {
         let server = self.group.server();
         let mut other = Store::new(Gid::new(1), SHARDS);
         assert_eq!(other.load(&server.service().save()), Ok(()), "{:?}", server.service());
+        assert!(!server.has_stopped() || server.leading_term().is_none());
         has_sent
     }
 
