@@ -115,6 +115,12 @@ pub struct Client<S: Service> {
 }
 
 impl<S: Service> Client<S> {
+    /// Returns the clients to which this one belongs, for a property of a
+    /// [`Simulation`](labrpc::Simulation).
+    pub fn clients(&self) -> Clients<S> {
+        Clients(Rc::clone(&self.calls))
+    }
+
     pub(super) fn on_reply<M: From<ClientMessage<S::Op, S::Reply>>>(
         &mut self,
         cx: &mut Context<'_, M>,

@@ -4,9 +4,8 @@
 //! [`World`](labrpc::World) yourself, and call [`assert_linearizable`] at the end.
 
 mod tester;
-mod watched;
 
-pub use tester::{Totals, check_service, test_service};
+pub use tester::{Totals, test_service};
 
 use kvraft::rsm::{Call, Clients, Lookup, Outcome, Seq, Service};
 use linearizability::{DEFAULT_LIMIT, Model, Operation, Undecided, Verdict, check};
@@ -48,23 +47,17 @@ const HASH_MAP: &str = "A `HashMap` is saved in random order: use a `BTreeMap`."
 /// ```
 #[track_caller]
 pub fn assert_linearizable<S: Service<Reply: PartialEq>>(service: S, clients: &Clients<S>) {
-    match check_calls(service, clients, DEFAULT_LIMIT).1 {
+    match check_calls(service, clients) {
         Verdict::Linearizable => {}
         Verdict::NotLinearizable(violation) => panic!("{violation}"),
         Verdict::Undecided(undecided) => panic!("{}", explain(&undecided)),
     }
 }
 
-type CallOperation<S> = Operation<Call<S>, <S as Service>::Reply>;
-
-/// Checks the operations of all clients, and returns them with the verdict. The order of a
-/// [moment](kvraft::rsm::Moment) stands for its time.
+/// Checks the operations of all clients. The order of a [moment](kvraft::rsm::Moment) stands for
+/// its time.
 #[track_caller]
-fn check_calls<S: Service<Reply: PartialEq>>(
-    service: S,
-    clients: &Clients<S>,
-    limit: u64,
-) -> (Vec<CallOperation<S>>, Verdict) {
+fn check_calls<S: Service<Reply: PartialEq>>(service: S, clients: &Clients<S>) -> Verdict {
     let operation = |call: &Call<S>| Operation {
         client: call.node.index() as u64,
         op: call.clone(),
@@ -80,8 +73,7 @@ fn check_calls<S: Service<Reply: PartialEq>>(
         history.iter().any(|it| it.end.is_some()),
         "no operation was done, so nothing is checked"
     );
-    let verdict = check(&CallModel(ServiceModel(service)), &history, limit).verdict;
-    (history, verdict)
+    check(&CallModel(ServiceModel(service)), &history, DEFAULT_LIMIT).verdict
 }
 
 /// A model that remembers each client's latest operation, as servers do. So a refused operation can't

@@ -1,6 +1,6 @@
 //! Services with known bugs, which the tester must find, and correct ones.
 
-use harness::service::{check_service, test_service};
+use harness::service::test_service;
 use kvraft::rsm::{Outcome, Service, Sessions};
 use labrpc::Rng;
 use serde::{Deserialize, Serialize};
@@ -144,10 +144,8 @@ fn a_service_may_refuse_many_operations() {
 #[test]
 fn refusals_are_no_progress() {
     let message = failure(Queue::default(), |_| QueueOp::Take);
-    let expected = "progress: after the faults, only 0 operations were done";
+    let expected = "after the faults, only 0 operations were done";
     assert!(message.contains(expected), "{message}");
-    let outcome = check_service(Queue::default(), 0, |_| QueueOp::Take);
-    assert_eq!(outcome.unwrap_err().property, "progress");
 }
 
 #[test]
@@ -169,23 +167,17 @@ fn counter(bug: Bug) -> Counter {
     }
 }
 
-/// Tests a service that fails, deletes the page and the trace, and returns the message.
-fn failure<S: Service<Reply: PartialEq> + 'static>(
+/// Tests a service that fails, deletes the page, and returns the message.
+fn failure<S: Service<Reply: PartialEq> + Sync + 'static>(
     service: S,
-    op: impl Fn(&mut Rng) -> S::Op + Clone + 'static,
+    op: impl Fn(&mut Rng) -> S::Op + Clone + Sync + 'static,
 ) -> String {
     let test = || test_service(service, 0..100, op);
     let panic = std::panic::catch_unwind(std::panic::AssertUnwindSafe(test)).unwrap_err();
     let message = panic.downcast_ref::<String>().expect("a failure has a message").clone();
-    let files = message.split("open ").last().unwrap().split_once(" in a browser, or read ");
-    let (page, trace) = files.unwrap_or_else(|| panic!("no page: {message}"));
-    let name = std::any::type_name::<S>().rsplit("::").next().unwrap();
-    let title = format!("<title>{name}, seed ");
-    assert!(fs::read_to_string(page).unwrap().contains(&title));
-    assert!(fs::read_to_string(trace).unwrap().contains(" boot "));
-    for path in [page, trace] {
-        fs::remove_file(path).unwrap();
-    }
+    let page = message.split("open ").last().unwrap().split_once(" in a browser");
+    let (page, _) = page.unwrap_or_else(|| panic!("no page: {message}"));
+    fs::remove_file(page).unwrap();
     message
 }
 
@@ -193,10 +185,10 @@ fn failure<S: Service<Reply: PartialEq> + 'static>(
 fn a_failure_names_the_property_and_a_page() {
     let expected = [
         (Bug::NoSessions, "Add was done without a session"),
-        (Bug::ForgetsSessions, "\nlinearizability: not linearizable"),
-        (Bug::UnsavedState, "\nreplicas agree: n"),
+        (Bug::ForgetsSessions, "not linearizable"),
+        (Bug::UnsavedState, "have applied the same"),
         (Bug::HashMap, "use a `BTreeMap`"),
-        (Bug::Panic, "and no faults.\n\npanic: at "),
+        (Bug::Panic, "the counter is full"),
     ];
     for (bug, expected) in expected {
         let message = failure(counter(bug), move |_| Add);
@@ -227,6 +219,5 @@ fn an_endless_loop_is_reported_while_it_runs() {
     BufReader::new(test.stderr.take().expect("a pipe")).read_line(&mut line).expect("a line");
     test.kill().expect("it still runs");
     test.wait().expect("it has ended");
-    let expected = "seed 7: `apply` with Add, called by n";
-    assert!(line.starts_with(expected) && line.contains("has not returned for 5s"), "{line}");
+    assert!(line.contains("hasn't returned for 10 s, in the run \"seed "), "{line}");
 }
