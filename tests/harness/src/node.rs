@@ -103,6 +103,12 @@ pub trait KvClerk: Process {
     /// empty string for a put or an append. As in the labs, a key without a value reads as an empty
     /// string.
     fn reply(&self) -> Option<&str>;
+
+    /// Returns why the store has refused the latest operation for good, as for a value that is too
+    /// large. There is no reply then. Only a real cluster asks: scenarios give no reason to refuse.
+    fn failure(&self) -> Option<&str> {
+        None
+    }
 }
 
 /// A client of the shard master. It executes one operation at a time, and retries until it gets a

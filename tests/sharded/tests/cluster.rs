@@ -184,6 +184,17 @@ fn errors_say_what_to_do() {
 }
 
 #[test]
+fn a_key_or_a_value_that_is_too_large_gets_an_error() {
+    let machine = Machine::new();
+    let cluster = machine.start();
+    machine.change("JOIN 100");
+    let reply = machine.ask(&format!("SET {} 1", "k".repeat(70_000)));
+    assert!(reply.starts_with("-ERR too large: a key can have 64 KiB"), "{reply}");
+    assert_eq!(machine.ask("SET a 1"), "+OK");
+    stop(cluster);
+}
+
+#[test]
 fn the_data_of_version_0_8_0_is_opened() {
     // The data names the ports of its servers.
     let machine = Machine { port: 24_500, ..Machine::new() };

@@ -235,10 +235,13 @@ impl<R: Consensus> KvClerk for ShardClerkNode<R> {
     }
 
     fn reply(&self) -> Option<&str> {
-        Some(match self.clerk.reply()? {
-            Ok(reply) => reply.text(),
-            // All values of scenarios are short.
-            Err(failure) => panic!("the store has refused an operation: {failure:?}"),
+        Some(self.clerk.reply()?.as_ref().ok()?.text())
+    }
+
+    fn failure(&self) -> Option<&str> {
+        Some(match self.clerk.reply()?.as_ref().err()? {
+            shardkv::Failure::TooLarge => "too large: a key can have 64 KiB, and a value 8 MiB",
+            shardkv::Failure::Full => "the shard is full: its keys and values can have 48 MiB",
         })
     }
 }

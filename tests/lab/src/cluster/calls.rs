@@ -224,6 +224,7 @@ impl Operation {
     fn reply<M: Wire>(&self, host: &Host<M>) -> Option<Vec<u8>> {
         Some(match (&self.op, host.reply(self.clerk?)?) {
             (Op::Master(op), Reply::Master(reply)) => admin::encode_reply(op, reply),
+            (_, Reply::Failure(why)) => resp::error(&format!("ERR {why}")),
             (op, Reply::Store(value)) if op.is_read() => resp::bulk(value.as_bytes()),
             // Redis answers APPEND with the new length, which a clerk of the labs doesn't learn.
             _ => b"+OK\r\n".into(),

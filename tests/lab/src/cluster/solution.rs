@@ -77,6 +77,7 @@ impl Op {
 
 pub(crate) enum Reply<'a> {
     Store(&'a str),
+    Failure(&'a str),
     Master(&'a shardmaster::Reply),
 }
 
@@ -96,7 +97,9 @@ impl<M: Wire> Clerk<M> {
 
     pub(crate) fn reply(&self) -> Option<Reply<'_>> {
         match self {
-            Self::Store(clerk) => clerk.reply().map(Reply::Store),
+            Self::Store(clerk) => {
+                clerk.failure().map(Reply::Failure).or(clerk.reply().map(Reply::Store))
+            }
             Self::Master(clerk) => clerk.reply().map(Reply::Master),
         }
     }
