@@ -466,9 +466,3 @@ fn an_unrouted_write_with_the_count_of_another_group_is_done_twice() {
     let (_, out, _) = run(&format!("groups clerk {options}"));
     assert!(out.starts_with(steps) && out.contains("is done twice"), "{out}");
 }
-
-#[test]
-fn a_move_can_leave_the_outcome_unknown_at_an_old_server() {
-    let (status, out, _) = run("groups clerk --old-servers --unknown strict");
-    assert!(status == Some(1) && out.contains("OldSession\nknown outcome: "), "{out}");
-}

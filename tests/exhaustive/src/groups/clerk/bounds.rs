@@ -30,9 +30,6 @@ pub struct Bounds {
     /// Begin with a lone cluster. Some of its servers may never learn of the groups
     #[arg(long)]
     pub(super) first_join: bool,
-    /// Some servers take no pins, so the clerk sends them ONCE
-    #[arg(long)]
-    pub(super) old_servers: bool,
     /// One group may be switched off while it doesn't have the slot
     #[arg(long)]
     pub(super) leave: bool,
@@ -40,7 +37,7 @@ pub struct Bounds {
     #[arg(long)]
     pub(super) old_leader: bool,
     /// When an outcome may be unknown
-    #[arg(long, value_name = "LIMIT", default_value = "fallback")]
+    #[arg(long, value_name = "LIMIT", default_value = "strict")]
     pub(super) unknown: Limit,
     /// Leave out a rule, to see what it prevents
     #[arg(long, value_name = "RULE")]
@@ -62,8 +59,6 @@ impl Bounds {
 pub enum Limit {
     /// A group has dropped the session, or the pinned group is gone while a copy has no reply
     Strict,
-    /// Also if the write has lost its pin at an old server, and the slot has moved
-    Fallback,
     /// Always, so that only the other properties are checked
     Always,
 }
@@ -105,8 +100,6 @@ pub enum Rule {
     UnroutedCount,
     /// REROUTE doesn't end an attempt that has lost its pin
     StayUnpinned,
-    /// A write keeps its sequence number when it loses its pin
-    KeepSeq,
     /// A resumed call still counts its earlier copies as open
     ResumeCopies,
     /// A session gets no other write while its call can be resumed

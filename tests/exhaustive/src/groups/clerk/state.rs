@@ -221,7 +221,6 @@ impl State {
     fn next_attempts(&self, bounds: Bounds) -> Vec<Attempt> {
         let Self { groups, client: clerk, .. } = self;
         let highest = groups.all.iter().map(|it| it.count).fold(0, u8::max);
-        let is_excused = bounds.old_servers && bounds.unknown != Limit::Strict;
         let mut attempts = Vec::new();
         let Some(attempt) = clerk.open_attempt() else {
             let skips_pin = groups.is_alone && !bounds.has(Rule::PinBeforeJoin);
@@ -229,8 +228,8 @@ impl State {
                 for number in clerk.number..=groups.moves {
                     attempts.push(clerk.fresh_attempt(since, Some(groups.pin(number))));
                 }
-                if bounds.old_servers || skips_pin {
-                    attempts.push(Attempt { is_excused, ..clerk.fresh_attempt(since, None) });
+                if skips_pin {
+                    attempts.push(clerk.fresh_attempt(since, None));
                 }
             }
             return attempts;
@@ -239,15 +238,9 @@ impl State {
         if !bounds.has(Rule::KeepCount) {
             attempts.push(Attempt { since: highest, ..attempt });
         }
-        if let Some(pin) = attempt.pin {
-            let seq = if bounds.has(Rule::KeepSeq) { attempt.seq } else { clerk.seq + 1 };
-            let unpinned = Attempt { seq, pin: None, is_excused, ..attempt };
-            if bounds.old_servers {
-                attempts.push(unpinned);
-            }
-            if groups.gone == Some(pin.group) {
-                attempts.push(Attempt { is_excused: !clerk.pending.is_empty(), ..unpinned });
-            }
+        if attempt.pin.is_some_and(|pin| groups.gone == Some(pin.group)) {
+            let is_excused = !clerk.pending.is_empty();
+            attempts.push(Attempt { pin: None, is_excused, ..attempt });
         }
         attempts
     }
