@@ -37,8 +37,7 @@ pub(crate) struct Round {
     has_groups: bool,
     has_large_keys: bool,
     pub record: Record,
-    /// `None` while a server may run an earlier version, without keys that expire.
-    locks: Option<Locks>,
+    locks: Locks,
     pub is_over: AtomicBool,
     failure: OnceLock<String>,
 }
@@ -84,7 +83,7 @@ impl Round {
             has_groups: groups.all.len() > 1,
             has_large_keys,
             record: Record::new(),
-            locks: (!groups.is_mixed()).then(Locks::default),
+            locks: Locks::default(),
             is_over: AtomicBool::new(false),
             failure: OnceLock::new(),
         }
@@ -327,23 +326,23 @@ impl<'a> Client<'a> {
         if is_pending && self.rng.chance(1, 2) {
             return self.write_once(connection);
         }
-        match (self.rng.below(20), &self.round.locks) {
-            (0, _) => self.increment(connection),
-            (1, _) => {
+        match self.rng.below(20) {
+            0 => self.increment(connection),
+            1 => {
                 let value = self.short_value();
                 let is_put = self.rng.chance(1, 8);
                 let write =
                     |key| if is_put { KvOp::put(key, &*value) } else { KvOp::append(key, &*value) };
                 self.round.use_twins(self.id, connection, Some(&write))
             }
-            (2, _) => self.round.use_twins(self.id, connection, None),
-            (3..=5, _) => self.write_once(connection),
-            (7, Some(locks)) => {
+            2 => self.round.use_twins(self.id, connection, None),
+            3..=5 => self.write_once(connection),
+            7 => {
                 self.written += 1;
                 let owner = format!("{}.{}", self.id, self.written);
-                locks.use_one(connection, &self.round.key("lock"), &owner, &mut self.rng)
+                self.round.locks.use_one(connection, &self.round.key("lock"), &owner, &mut self.rng)
             }
-            (choice, _) => {
+            choice => {
                 let count = if choice == 6 { self.rng.between(2..20) } else { 1 };
                 let operations = (0..count).map(|_| self.operation()).collect();
                 self.round.send(self.id, connection, operations, false)?.receive(connection)

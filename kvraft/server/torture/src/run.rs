@@ -281,8 +281,7 @@ impl Run<'_> {
                 admin.join(group, &mut self.groups, self.settings.recovery)?;
             }
         }
-        let has_queues = !self.settings.no_queues && !self.groups.is_mixed();
-        let queues = has_queues.then(|| Queues::new(round.number, self.settings));
+        let queues = (!self.settings.no_queues).then(|| Queues::new(round.number, self.settings));
         if let Some(queues) = &queues {
             self.wait_for_answers(&round.servers[..1], "start", |server, _| queues.create(server))?;
         }
