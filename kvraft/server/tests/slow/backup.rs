@@ -7,11 +7,8 @@ mod deadlines;
 mod deleted;
 mod directories;
 mod folders;
-#[cfg(feature = "types")]
 mod limits;
-#[cfg(feature = "types")]
 mod one_database;
-#[cfg(feature = "types")]
 mod relayed;
 mod schedule;
 mod strangers;

@@ -59,7 +59,6 @@ fn all_commands_run_that_arrive_before_the_end_of_a_connection() {
 }
 
 #[test]
-#[cfg(feature = "types")]
 fn a_reset_ends_a_blocking_pop_behind_which_much_input_waits() {
     let machine = Machine::new();
     let _server = KillOnDrop(machine.start_alone(1, &[]));

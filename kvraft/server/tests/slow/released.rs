@@ -2,14 +2,10 @@
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
-#[cfg(feature = "types")]
 mod collections;
-#[cfg(feature = "types")]
 mod databases;
-#[cfg(feature = "types")]
 mod eviction;
 mod machines;
-#[cfg(feature = "types")]
 mod store;
 
 use crate::answers;
@@ -33,22 +29,18 @@ const SESSION: &str = "58-d469c803bad1bd5a";
 const GROUPS_SAMPLE: Range<u16> = 21_430..21_437;
 
 /// The ports of a released cluster that has replaced a server, whose log names them, and one more.
-#[cfg(feature = "types")]
 const MEMBERS_SAMPLE: Range<u16> = 21_444..21_449;
 
 /// The ports of a released store with whole databases, and one more.
-#[cfg(feature = "types")]
 const DATABASES_SAMPLE: Range<u16> = 21_450..21_453;
 
 /// The port of a released server, the Sentinel port in its configuration file, and one more.
-#[cfg(feature = "types")]
 const EVICTION_SAMPLE: Range<u16> = 21_460..21_463;
 
 /// The ports of a released cluster whose founder is gone, and one more.
 const CONTACTS_SAMPLE: Range<u16> = 21_463..21_467;
 
 /// The port of a server of 0.7.0, its Sentinel port, and one more.
-#[cfg(feature = "types")]
 const STORE_SAMPLE: Range<u16> = 21_470..21_473;
 
 /// Unpacks stored data in a new folder.

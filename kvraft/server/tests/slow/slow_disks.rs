@@ -347,7 +347,6 @@ fn a_leader_that_is_told_to_stop_first_syncs_what_it_has_answered() {
 
 /// Lets a sync of the leader end between `pause` and `resume`, and checks that the time until
 /// `resume` doesn't count as the disk's.
-#[cfg(feature = "types")]
 fn check_pause_is_no_sync_time(pause: fn(&Cluster, u16), resume: fn(&Cluster, u16)) {
     const PAUSE: Duration = Duration::from_secs(2);
     let cluster = Cluster::new(&[crate::script_kill::NO_LIMIT]);
@@ -373,7 +372,6 @@ fn check_pause_is_no_sync_time(pause: fn(&Cluster, u16), resume: fn(&Cluster, u1
 }
 
 #[test]
-#[cfg(feature = "types")]
 #[ignore = "long"]
 fn a_freeze_is_not_blamed_on_the_disk() {
     use crate::thaws::signal;
@@ -384,7 +382,6 @@ fn a_freeze_is_not_blamed_on_the_disk() {
 }
 
 #[test]
-#[cfg(feature = "types")]
 #[ignore = "long"]
 fn a_long_script_is_not_blamed_on_the_disk() {
     check_pause_is_no_sync_time(

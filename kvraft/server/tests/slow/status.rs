@@ -237,7 +237,6 @@ fn a_wrong_time_is_refused() {
 }
 
 #[test]
-#[cfg(feature = "types")]
 fn a_full_database_or_store_fails_the_check_but_a_full_cache_does_not() {
     let limits = ["--database-limit=1=10KB:allkeys-lru,2=10KB", "--max-data=50KB"];
     let (machine, _, server) = start_new(&limits);

@@ -98,7 +98,6 @@ fn an_admin_finds_the_latest_plan_after_a_restart() {
     assert_eq!(join(&admin(&first), second.peers(), options).plan, plan);
 }
 
-#[cfg(feature = "types")]
 #[test]
 fn a_join_protects_clients_as_the_command_does() {
     let machine = Machine::new();

@@ -114,7 +114,6 @@ fn a_local_cluster_begins_no_empty_servers_before_a_restored_one() {
 }
 
 #[test]
-#[cfg(feature = "types")]
 fn the_groups_of_a_backup_are_listed_and_all_started() {
     let machine = Machine::new();
     let servers = machine.whole_groups(&[]);

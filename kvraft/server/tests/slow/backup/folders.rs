@@ -128,7 +128,6 @@ fn a_backup_changes_no_byte_name_or_time() {
     }
 }
 
-#[cfg(feature = "types")]
 #[test]
 fn the_writes_before_the_damage_are_saved_on_request() {
     let machine = without_snapshots(|| {

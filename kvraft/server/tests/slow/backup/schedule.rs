@@ -150,7 +150,6 @@ fn a_series_keeps_the_last_backup_from_before_a_flush() {
 }
 
 #[test]
-#[cfg(feature = "types")]
 fn a_flushed_database_stays_in_the_series_while_a_queue_keeps_draining() {
     let (machine, _, server) = start_new(&[]);
     let (folder, mut client) = (machine.path("series"), machine.client(1));
@@ -214,7 +213,6 @@ fn a_series_without_a_catalog_goes_on_only_if_this_job_can_have_written_it() {
 }
 
 #[test]
-#[cfg(feature = "types")]
 fn queues_that_drain_together_and_then_alone_keep_one_backup_each() {
     let (machine, _, server) = start_new(&[]);
     let (folder, mut client) = (machine.path("series"), machine.client(1));
