@@ -59,8 +59,9 @@ const REPLACEMENTS: [(&str, &str); 13] = [
 /// Writes the solution over the sources of a skeleton of lab 3 that is given the reference Raft.
 pub fn solve_lab3(root: &Path, skeleton: &Path) -> Result<(), String> {
     let adapter = read_text(root, ADAPTER)?;
-    let (imports, rest) = adapter.split_once("/// The reference solution").unwrap_or_default();
-    let impls = rest.find("impl<R: Consensus + 'static> Lab3").map_or("", |at| &rest[at..]);
+    let find = |text| adapter.find(text).ok_or(format!("{ADAPTER} no longer has `{text}`"));
+    let imports = &adapter[..find("/// The reference solution")?];
+    let impls = &adapter[find("impl<R: Consensus + 'static> Lab3")?..];
     let mut files = vec![("adapter.rs", format!("{imports}{impls}"))];
     for (source, name) in FILES {
         files.push((name, read_text(root, source)?));

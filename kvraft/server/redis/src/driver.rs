@@ -318,7 +318,7 @@ impl Driver {
             while let Some(result) = router.next_finished() {
                 let for_client = hub
                     .on_finished(server, cx, router, &self.shared, result)
-                    .and_then(|it| self.failover.on_finished(server, &self.shared, &mut hub, it))
+                    .and_then(|it| self.failover.on_finished(server, &self.shared, it))
                     .and_then(|it| self.polls.on_finished(store_of(server), it));
                 self.finished.extend(for_client);
             }

@@ -1,7 +1,7 @@
 //! Keeps the scripts of a user with `flush = false` from flushing.
 //!
 //! The leader runs a script without knowing its user. So the client's server marks the call, after
-//! its number of keys. A leader of version 0.5.0 can't parse that number, and runs nothing.
+//! its number of keys.
 
 use crate::draft::reply::Done;
 use kvraft_host::resp::ErrorReply;

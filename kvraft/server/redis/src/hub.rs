@@ -56,10 +56,10 @@ use kvraft_engine::{Envelope, Finished};
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::resp::{Copied, ErrorReply};
-use kvraft_store::calls::{Mode, Notifications};
+use kvraft_store::calls::Notifications;
 use kvraft_store::{DATABASES, Response, Store};
 use labrpc::Instant;
-use operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
+use operations::{Next, Operation, OperationKind, OperationResult, Operations};
 use queries::{Kills, Question, is_kill};
 use raft::Index;
 use std::cell::RefCell;
@@ -225,12 +225,6 @@ impl Hub {
     /// Returns whether the server can end without losing an element.
     pub(crate) fn is_idle(&self) -> bool {
         !self.waiters.is_trying() && self.operations.count(OperationKind::PutBack) == 0
-    }
-
-    /// Sends the leader a command without arguments, whose reply isn't needed.
-    pub(crate) fn tell_leader(&mut self, name: &str) {
-        self.is_used = true;
-        self.operations.add(OperationKind::Notice, None, call(vec![name.into()], Mode::Read), None);
     }
 
     /// Notes that the store has groups. Channels belong to their databases from then on.

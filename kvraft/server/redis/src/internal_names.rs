@@ -14,9 +14,5 @@ pub(crate) const DEADLINES: &str = "deadlines";
 /// The command that undoes a pop from a key with a deadline.
 pub(crate) const PUT_BACK: &str = "put-back";
 
-/// The command with which a server tells the leader that it sends clients there: see
-/// `driver/failover.rs`.
-pub(crate) const NAMED_MASTER: &str = "named-master";
-
-/// The command that replaces it in version 0.6.0: see `sentinel/choice.rs`.
+/// The command with which a server asks the leader where to send clients: see `sentinel/choice.rs`.
 pub(crate) const CHOOSE_MASTER: &str = "choose-master";

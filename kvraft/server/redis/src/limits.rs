@@ -82,8 +82,7 @@ impl Limits {
         let [value, effects, reply] = [self.value, self.effects, self.reply].map(size);
         format!(
             "ERR too large: a value can have {value} (--max-value), all writes {effects} \
-             (--max-command), and a reply {reply} (--max-reply). While a server has version 0.4.0 \
-             or earlier, a value can have only 8 MiB, and a command or a reply 16 MiB"
+             (--max-command), and a reply {reply} (--max-reply)"
         )
     }
 

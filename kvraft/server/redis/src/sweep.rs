@@ -10,8 +10,7 @@ use kvraft_engine::Envelope;
 use kvraft_host::resp::ErrorReply;
 use kvraft_store::{Command, DATABASES, Response};
 
-/// Returns the question whether a group has databases above 0. The response is 1 or 0. A group of
-/// version 0.4.0 returns a page of no keys.
+/// Returns the question whether a group has databases above 0. The response is 1 or 0.
 pub(crate) fn ask_for_databases() -> Command {
     Envelope::new(Envelope::HAS_DATABASES, &()).into()
 }

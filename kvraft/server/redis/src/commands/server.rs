@@ -10,7 +10,7 @@ use crate::entry::{
     Entry, InMulti, Route, container, local, local_subcommand, plain_write, read, subcommand,
 };
 use crate::errors::{OTHER_DATABASE, SYNTAX_ERROR, wrong_arity};
-use crate::internal_names::{CHOOSE_MASTER, HAS_DATABASES, NAMED_MASTER, PROBE};
+use crate::internal_names::{CHOOSE_MASTER, HAS_DATABASES, PROBE};
 use crate::sentinel::Question;
 use crate::shared::Shared;
 use crate::sweep::{Sweep, empty_write};
@@ -94,12 +94,6 @@ pub(crate) const SERVER_COMMANDS: &[Entry] = &[
         let shared = db.host.shared;
         let connections = shared.clients.borrow().count();
         out.bulk(shared.sentinel.borrow_mut().on_report(&words[1], connections, shared.now()))
-    })
-    .no_keys()
-    .route(Route::Internal),
-    read(NAMED_MASTER, 1, "", |db, _, out| {
-        db.host.shared.sentinel.borrow_mut().is_used = true;
-        out.ok()
     })
     .no_keys()
     .route(Route::Internal),

@@ -15,7 +15,7 @@ const NO_CLUSTER: &str = "ERR This instance has cluster support disabled: every 
     address of any server";
 
 const ONLY_ONE_GROUP: &str = "ERR this store has several groups, and a backup of this server would \
-    lack the keys of the others. Use 'kvraft backup' of version 0.3.0 or later";
+    lack the keys of the others. Use 'kvraft backup'";
 
 impl Connection {
     pub(crate) fn cluster(&mut self, arguments: Arguments<'_>) {

@@ -11,7 +11,7 @@ use crate::draft::host::Host;
 use crate::draft::lookup::Runnable;
 use crate::draft::reply::{Done, Limit, Out, is_null};
 use crate::errors::shown;
-use crate::internal_names::{CHOOSE_MASTER, NAMED_MASTER, PROBE};
+use crate::internal_names::{CHOOSE_MASTER, PROBE};
 use crate::lua::Interpreter;
 use crate::meaning::NEEDS_SCRIPT;
 use crate::quotas::Writes;
@@ -78,7 +78,7 @@ pub(crate) fn run_reads(
 /// Returns whether a read needs no database: it is a catch-up, or what a follower asks its leader.
 fn is_about_server(request: &Command) -> bool {
     let Command::Call(Call { words, .. }) = request else { return false };
-    let questions = ["time", NAMED_MASTER, CHOOSE_MASTER].map(str::as_bytes);
+    let questions = ["time", CHOOSE_MASTER].map(str::as_bytes);
     words.first().is_none_or(|name| questions.contains(&&**name))
 }
 

@@ -12,7 +12,7 @@
 
 use super::Driver;
 use crate::hub::Hub;
-use crate::internal_names::{CHOOSE_MASTER, NAMED_MASTER};
+use crate::internal_names::CHOOSE_MASTER;
 use crate::sentinel::{Choice, MASTER_DOWN, SWITCH_MASTER, Sentinel, ip_and_port, other_voters};
 use crate::shared::Shared;
 use kvraft::rsm::Outcome;
@@ -158,7 +158,6 @@ impl Failover {
         &mut self,
         server: &mut Server<Store>,
         shared: &Shared,
-        hub: &mut Hub,
         finished: Finished<Response>,
     ) -> Option<Finished<Response>> {
         let Some((session, asked)) = self.report.take_if(|(own, _)| *own == finished.0) else {
@@ -168,13 +167,9 @@ impl Failover {
         self.next_look = Some(Instant::ZERO);
         if let Ok(Outcome::Done(response) | Outcome::Refused(response)) = &finished.1
             && Some(asked) == self.leader
+            && let Some(choice) = parse_choice(response)
         {
-            if let Some(choice) = parse_choice(response) {
-                self.choice = Some(shared.sentinel.borrow_mut().follow(&choice));
-            } else if self.choice.replace(asked.index() + 1).is_none() {
-                // Version 0.5.0 chooses nothing, but must learn that Sentinel is in use.
-                hub.tell_leader(NAMED_MASTER);
-            }
+            self.choice = Some(shared.sentinel.borrow_mut().follow(&choice));
         }
         None
     }

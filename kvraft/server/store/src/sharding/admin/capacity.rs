@@ -206,17 +206,9 @@ impl<T: Transport> Admin<T> {
         let now = Overview { plan: first.clone(), surveys: BTreeMap::new() };
         self.place_databases(&now, &mut plan, &sizes).await;
         let size = planned_size(&plan, id, &sizes);
-        let result = self.check_size("the new group", new, size).await;
-        let result = result.and_then(|()| self.check_databases(&now, &plan, &sizes)).map(|()| plan);
-        if first.layout() == Layout::Whole {
-            return result;
-        }
-        result.map_err(|error| {
-            error.with_note(
-                "The directories of the first cluster are marked for groups, so programs before \
-                 0.3.0 refuse them",
-            )
-        })
+        self.check_size("the new group", new, size).await?;
+        self.check_databases(&now, &plan, &sizes)?;
+        Ok(plan)
     }
 
     /// Returns the sizes of the slots that a group serves or sends.

@@ -72,12 +72,6 @@ impl Error {
         &self.kind
     }
 
-    /// Adds a sentence to the message.
-    pub(super) fn with_note(mut self, note: &str) -> Self {
-        self.message = format!("{}. {note}", self.message);
-        self
-    }
-
     /// Returns the text for a user of the program `kvraft`.
     pub fn for_command_line(self) -> String {
         let Self { kind, message } = self;
