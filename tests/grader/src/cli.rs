@@ -13,7 +13,7 @@ mod checks;
 mod drawn_seeds;
 
 use crate::Stopwatch;
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use crate::own_sources::OwnSources;
 use crate::parts::Parts;
 use crate::platform::{feedback, sheet};
@@ -21,7 +21,7 @@ use crate::rules::Rules;
 use crate::sandboxed_build::SandboxedBuild;
 use crate::saved_grades::SavedGrades;
 use crate::seeds::Seeds;
-use crate::submission::{AnySubmission, Selection, Source, class};
+use crate::submission::{Selection, Source, Submission, class};
 use crate::table;
 use arguments::Arguments;
 use assignment::Assignment;
@@ -117,7 +117,7 @@ fn write_sources(
     selection: &Selection,
 ) -> io::Result<()> {
     for (source, name) in sources.iter().zip(names) {
-        match AnySubmission::read_from(source, selection) {
+        match Submission::read_from(source, selection) {
             Ok(submission) => own.add(name, &submission)?,
             Err(_) => eprintln!("note: `{name}` can't be graded, so --sources leaves it out"),
         }
@@ -245,16 +245,16 @@ fn parts(arguments: &Arguments, sources: &[Source]) -> Result<Parts, String> {
     if arguments.class == Some(false) {
         return Ok(parts);
     }
-    let mut labs: Vec<AnyLab> = Vec::new();
+    let mut labs: Vec<Lab> = Vec::new();
     for source in sources {
-        let submission = AnySubmission::read_from(source, &Selection::default());
+        let submission = Submission::read_from(source, &Selection::default());
         labs.extend(submission.into_iter().flat_map(|it| it.crates).map(|it| it.lab));
-        if parts.check_any(&labs).is_ok() {
+        if parts.check(&labs).is_ok() {
             break;
         }
     }
     if !labs.is_empty() {
-        parts.check_any(&labs)?;
+        parts.check(&labs)?;
     }
     Ok(parts)
 }

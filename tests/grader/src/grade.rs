@@ -1,8 +1,6 @@
 //! A submission's grade.
 
-pub use crate::numbered::{Grade, LabGrade};
-
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use crate::parts::Parts;
 use crate::safety;
 use harness::NOT_WRITTEN;
@@ -14,7 +12,7 @@ use std::fmt;
 /// A submission's grade. It contains no times and no local paths, so grading a submission again gives an equal grade.
 /// It contains no hidden seeds, because students can read it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AnyGrade {
+pub struct Grade {
     /// The submission's name.
     pub submission: String,
     /// The number of public seeds, which start at 0.
@@ -28,7 +26,7 @@ pub struct AnyGrade {
     /// Sentences for the student about the whole submission.
     pub remarks: Vec<String>,
     /// The submitted labs.
-    pub labs: Vec<AnyLabGrade>,
+    pub labs: Vec<LabGrade>,
 }
 
 /// Why a submission, or one of its labs, wasn't run.
@@ -64,9 +62,9 @@ impl fmt::Display for Stage {
 
 /// The grade of one lab.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AnyLabGrade {
+pub struct LabGrade {
     /// The lab.
-    pub lab: AnyLab,
+    pub lab: Lab,
     /// The lab's scenarios, in order.
     pub scenarios: Vec<ScenarioGrade>,
 }
@@ -264,7 +262,7 @@ impl ScenarioGrade {
     }
 }
 
-impl AnyLabGrade {
+impl LabGrade {
     /// Returns the points reached, in hundredths of a point.
     pub fn credit(&self) -> u64 {
         self.scenarios.iter().map(ScenarioGrade::credit).sum()
@@ -276,7 +274,7 @@ impl AnyLabGrade {
     }
 }
 
-impl AnyGrade {
+impl Grade {
     /// Returns the grade without the details of runs on hidden seeds.
     pub(crate) fn without_hidden_facts(mut self) -> Self {
         for scenario in self.labs.iter_mut().flat_map(|lab| &mut lab.scenarios) {
@@ -287,12 +285,12 @@ impl AnyGrade {
 
     /// Returns the points reached, in hundredths of a point.
     pub fn credit(&self) -> u64 {
-        self.labs.iter().map(AnyLabGrade::credit).sum()
+        self.labs.iter().map(LabGrade::credit).sum()
     }
 
     /// Returns the possible points.
     pub fn points(&self) -> u32 {
-        self.labs.iter().map(AnyLabGrade::points).sum()
+        self.labs.iter().map(LabGrade::points).sum()
     }
 
     /// Returns `graded`, or the step that failed.

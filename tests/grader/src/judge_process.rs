@@ -21,7 +21,7 @@ const MAX_SHOWN: usize = 4_000;
 
 /// The program that contains a submission.
 #[derive(Clone, Debug)]
-pub struct JudgeProcess {
+pub(crate) struct JudgeProcess {
     /// The executable.
     pub program: PathBuf,
     /// The program's working directory.
@@ -34,7 +34,7 @@ pub struct JudgeProcess {
 
 /// The outcome of one process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RunOutput {
+pub(crate) struct RunOutput {
     /// The response, or why there is none.
     pub response: Result<Response, Reason>,
     /// What the submission printed, shortened.
@@ -46,7 +46,7 @@ impl JudgeProcess {
     ///
     /// # Errors
     /// If the program can't be started, which isn't the submission's fault.
-    pub fn run(&self, scenario: &str, seed: u64, task: Task) -> io::Result<RunOutput> {
+    pub(crate) fn run(&self, scenario: &str, seed: u64, task: Task) -> io::Result<RunOutput> {
         let times = if is_adversary(scenario) { ADVERSARY_FACTOR } else { 1 };
         let Limits { cpu, real, memory } = self.limits;
         let limits =

@@ -4,62 +4,10 @@ use scenarios::catalogue::PARTS;
 use scenarios::suites::kvsrv;
 use serde::{Deserialize, Serialize};
 
-/// A lab of the course until 2023. Programs may match it completely, so the other labs are only in [`AnyLab`].
+/// A lab. The crate of a lab can depend on those of the labs before it, except that `moves` can't
+/// use `lab4b`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Lab {
-    /// Raft.
-    Lab2,
-    /// A key/value service.
-    Lab3,
-    /// The shard master.
-    Lab4A,
-    /// A sharded key/value store.
-    Lab4B,
-}
-
-impl Lab {
-    /// All these labs, in order.
-    pub const ALL: [Self; 4] = [Self::Lab2, Self::Lab3, Self::Lab4A, Self::Lab4B];
-
-    pub(crate) fn any(self) -> AnyLab {
-        match self {
-            Self::Lab2 => AnyLab::Lab2,
-            Self::Lab3 => AnyLab::Lab3,
-            Self::Lab4A => AnyLab::Lab4A,
-            Self::Lab4B => AnyLab::Lab4B,
-        }
-    }
-
-    /// See [`AnyLab::package`].
-    pub fn package(self) -> &'static str {
-        self.any().package()
-    }
-
-    /// Returns the lab with this package name.
-    pub fn of_package(package: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|lab| lab.package() == package)
-    }
-
-    /// See [`AnyLab::title`].
-    pub fn title(self) -> &'static str {
-        self.any().title()
-    }
-
-    /// See [`AnyLab::catalogue`].
-    pub fn catalogue(self) -> &'static str {
-        self.any().catalogue()
-    }
-
-    /// See [`AnyLab::has`].
-    pub fn has(self, part: &str) -> bool {
-        self.any().has(part)
-    }
-}
-
-/// A lab of any year. The crate of a lab can depend on those of the labs before it, except that `moves` can't use `lab4b`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum AnyLab {
     /// A single server that does each operation once.
     Once,
     /// A single server with versions, and a lock.
@@ -78,10 +26,10 @@ pub enum AnyLab {
     Moves,
 }
 
-impl AnyLab {
+impl Lab {
     /// Returns all labs, in order.
     pub fn all() -> impl Iterator<Item = Self> + Clone {
-        use AnyLab::{Lab2, Lab3, Lab4A, Lab4B, Moves, Once, Rsm, Versions};
+        use Lab::{Lab2, Lab3, Lab4A, Lab4B, Moves, Once, Rsm, Versions};
         [Once, Versions, Lab2, Lab3, Rsm, Lab4A, Lab4B, Moves].into_iter()
     }
 

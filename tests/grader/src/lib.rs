@@ -4,13 +4,13 @@
 //! |---|---|
 //! | [`cli`] | the program `grader` |
 //! | [`submission`] | reads the labs' crates from a folder or an archive |
-//! | [`shared_state`] | finds global variables, which the sandbox can't prevent |
+//! | `shared_state` | finds global variables, which the sandbox can't prevent |
 //! | [`sandboxed_build`] | compiles a submission into a program that makes single runs |
-//! | [`judge_process`] | runs that program with limits |
-//! | [`scenario_grader`], [`submission_grader`] | grade one scenario, and a whole submission |
-//! | [`rules`], [`parts`], [`seeds`] | what a teacher can choose |
-//! | [`grade`], [`report`] | a grade, and the files that are written about it |
-//! | [`saved_grades`] | continues an interrupted batch |
+//! | `judge_process` | runs that program with limits |
+//! | `scenario_grader`, `submission_grader` | grade one scenario, and a whole submission |
+//! | `rules`, [`parts`], `seeds` | what a teacher can choose |
+//! | [`grade`], `report` | a grade, and the files that are written about it |
+//! | `saved_grades` | continues an interrupted batch |
 //! | `score`, `late` | the final points, after the weights, the safety cap and the late penalty |
 //! | `safety` | the failures that violate a safety property |
 //! | `platform`, `table` | the exports, grade sheets and feedback of learning platforms |
@@ -19,25 +19,24 @@
 
 pub mod cli;
 pub mod grade;
-pub mod judge_process;
+mod judge_process;
 pub mod lab;
 mod late;
-mod numbered;
 mod own_sources;
 pub mod parts;
 mod platform;
 mod private;
-pub mod report;
-pub mod rules;
+mod report;
+mod rules;
 mod safety;
 pub mod sandboxed_build;
-pub mod saved_grades;
-pub mod scenario_grader;
+mod saved_grades;
+mod scenario_grader;
 mod score;
-pub mod seeds;
-pub mod shared_state;
+mod seeds;
+mod shared_state;
 pub mod submission;
-pub mod submission_grader;
+mod submission_grader;
 mod table;
 
 #[allow(clippy::disallowed_types, reason = "compilers and submissions take real time")]

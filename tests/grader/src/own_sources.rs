@@ -5,10 +5,10 @@
 //! | `folders/NAME/LAB/src/`, `skeleton/LAB/src/` | for checkers that compare folders |
 //! | `files/NAME.rs`, `skeleton.rs` | the same, joined, for checkers that compare files |
 
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use crate::parts::Parts;
 use crate::private;
-use crate::submission::{AnySubmission, code_of};
+use crate::submission::{Submission, code_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::fs;
@@ -27,11 +27,11 @@ pub(crate) struct OwnSources {
     folder: PathBuf,
     parts: Parts,
     /// The sources of the skeletons, as the course hands them out.
-    skeletons: BTreeMap<AnyLab, Files>,
+    skeletons: BTreeMap<Lab, Files>,
     /// The code of each file in each form of the skeletons.
     handed_out: BTreeSet<String>,
     /// The labs that have been written.
-    labs: BTreeSet<AnyLab>,
+    labs: BTreeSet<Lab>,
 }
 
 impl OwnSources {
@@ -44,7 +44,7 @@ impl OwnSources {
         parts: Parts,
     ) -> Result<Self, String> {
         let (mut skeletons, mut handed_out) = (BTreeMap::new(), BTreeSet::new());
-        for lab in AnyLab::all() {
+        for lab in Lab::all() {
             skeletons.insert(lab, skeleton(root, lab, given)?);
             for given in [given, &[], &["lab2"], &handout::solutions()] {
                 handed_out.extend(skeleton(root, lab, given)?.values().map(|it| code_of(it)));
@@ -55,10 +55,10 @@ impl OwnSources {
     }
 
     /// Writes the files of the graded labs that differ from the skeleton in more than comments.
-    pub(crate) fn add(&mut self, name: &str, submission: &AnySubmission) -> io::Result<()> {
+    pub(crate) fn add(&mut self, name: &str, submission: &Submission) -> io::Result<()> {
         let mut files = Files::new();
         for it in &submission.crates {
-            if it.is_skeleton || !self.parts.include_any(it.lab) {
+            if it.is_skeleton || !self.parts.include(it.lab) {
                 continue;
             }
             self.labs.insert(it.lab);
@@ -88,7 +88,7 @@ impl OwnSources {
     }
 }
 
-fn skeleton(root: &Path, lab: AnyLab, given: &[&str]) -> Result<Files, String> {
+fn skeleton(root: &Path, lab: Lab, given: &[&str]) -> Result<Files, String> {
     let mut files = Files::new();
     for (path, bytes) in handout::skeleton(root, lab.package(), |it| given.contains(&it))? {
         if path.starts_with("src/") && path != "src/main.rs" {
@@ -139,8 +139,7 @@ mod tests {
         save(&path("ann/lab3/src/clerk.rs"), "\u{feff}struct Mine;\r\n").unwrap();
         let parts = Parts::named(&["3a"]).unwrap();
         let selection = Selection::new(&root, parts.clone()).unwrap();
-        let submission =
-            AnySubmission::read_from(&Source::whole(&path("ann")), &selection).unwrap();
+        let submission = Submission::read_from(&Source::whole(&path("ann")), &selection).unwrap();
         for name in ["earlier", "ann"] {
             let mut sources = OwnSources::create(&path("out"), &root, &[], parts.clone()).unwrap();
             sources.add(name, &submission).unwrap();

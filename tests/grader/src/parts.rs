@@ -1,6 +1,6 @@
 //! The parts of the labs that are graded.
 
-use crate::lab::{AnyLab, all_parts};
+use crate::lab::{Lab, all_parts};
 use scenarios::catalogue::{base_of, nearest};
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +52,7 @@ impl Parts {
     }
 
     /// Whether any part of a lab is selected.
-    pub(crate) fn include_any(&self, lab: AnyLab) -> bool {
+    pub fn include(&self, lab: Lab) -> bool {
         all_parts().any(|part| lab.has(part) && self.has(part))
     }
 
@@ -72,7 +72,7 @@ impl Parts {
     ///
     /// # Errors
     /// If a selected part belongs to none of these labs. The error lists the parts that can be selected.
-    pub(crate) fn check_any(&self, labs: &[AnyLab]) -> Result<(), String> {
+    pub(crate) fn check(&self, labs: &[Lab]) -> Result<(), String> {
         let is_in = |part: &str| labs.iter().any(|lab| lab.has(part));
         let Some(part) = self.0.iter().flatten().find(|part| !is_in(part)) else { return Ok(()) };
         let present: Vec<&str> = all_parts().filter(|part| is_in(part)).collect();

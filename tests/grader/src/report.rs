@@ -22,24 +22,17 @@ mod page;
 mod tests;
 mod text;
 
-pub use crate::numbered::{write, write_batch};
-pub use text::points;
+pub(crate) use text::points;
 
 pub(crate) use batch::Extras;
 pub(crate) use gradescope::Visibility;
 pub(crate) use text::short;
 
-use crate::grade::AnyGrade;
 use crate::private;
 use crate::score::Scored;
 use std::fs;
 use std::io;
 use std::path::Path;
-
-/// Writes the files about a submission without weights and penalty, like [`write_scored`].
-pub(crate) fn write_any(folder: &Path, grade: &AnyGrade) -> io::Result<()> {
-    write_scored(folder, &Scored::plain(grade), Visibility::Visible)
-}
 
 /// Writes the files about one submission into a folder, which is created if necessary. `grade.json`
 /// is written last: if it exists, the others are complete. `hidden` says when Gradescope shows the
@@ -72,13 +65,6 @@ pub(crate) fn write_hidden(out: &Path, result: &Scored) -> io::Result<()> {
         None if path.exists() => fs::remove_file(path),
         None => Ok(()),
     }
-}
-
-/// Writes the summary of submissions without weights and penalty, like [`write_summary`]. The page
-/// of each submission must be in a subfolder with the submission's name.
-pub(crate) fn write_any_batch(folder: &Path, grades: &[AnyGrade]) -> io::Result<()> {
-    let plain = |grade: &AnyGrade| Scored::plain(&grade.clone().without_hidden_facts());
-    write_summary(folder, &grades.iter().map(plain).collect::<Vec<_>>(), &Extras::default())
 }
 
 /// Writes `grades.csv` and `summary.html`.

@@ -2,7 +2,7 @@
 
 use crate::parts::Parts;
 use crate::seeds::Seeds;
-use crate::submission::AnySubmission;
+use crate::submission::Submission;
 use clap::ValueEnum;
 use labrpc::Fingerprint;
 use process::child::Limits;
@@ -26,7 +26,7 @@ pub enum Allow {
 
 /// The rules that all submissions of a batch are graded by.
 #[derive(Clone, Debug)]
-pub struct Rules {
+pub(crate) struct Rules {
     /// The seeds that each scenario is run on.
     pub seeds: Seeds,
     /// The parts to grade.
@@ -41,13 +41,13 @@ pub struct Rules {
 
 impl Rules {
     /// Whether `--allow` permits something.
-    pub fn allow(&self, it: Allow) -> bool {
+    pub(crate) fn allow(&self, it: Allow) -> bool {
         self.allowed.contains(&it)
     }
 
     /// Returns a hash of the rules and a submission. As long as the hash and the version of the grader don't change,
     /// the grade doesn't change either.
-    pub(crate) fn digest_any(&self, submission: &AnySubmission) -> u64 {
+    pub(crate) fn digest(&self, submission: &Submission) -> u64 {
         let mut digest = Fingerprint::default();
         digest.bytes(format!("{self:?}").as_bytes());
         digest.word(submission.digest());

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::grade::{AnyGrade, AnyLabGrade, Reason, SeedName};
+use crate::grade::{Grade, LabGrade, Reason, SeedName};
 use harness::property::FailureKind;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ pub(crate) fn is_property(name: &str) -> bool {
 
 /// Returns the violations in a lab, those that a student can replay first. The grade must still
 /// have the details of hidden seeds.
-pub(crate) fn violations(lab: &AnyLabGrade) -> Vec<Violation> {
+pub(crate) fn violations(lab: &LabGrade) -> Vec<Violation> {
     let mut found = Vec::new();
     for scenario in &lab.scenarios {
         for failure in &scenario.failures {
@@ -39,7 +39,7 @@ pub(crate) fn violations(lab: &AnyLabGrade) -> Vec<Violation> {
 }
 
 /// Returns the safety properties that any run has violated, on a public or a hidden seed.
-pub(crate) fn violated(grade: &AnyGrade) -> Vec<String> {
+pub(crate) fn violated(grade: &Grade) -> Vec<String> {
     let all = grade.labs.iter().flat_map(violations);
     all.map(|it| it.property).collect::<BTreeSet<_>>().into_iter().collect()
 }

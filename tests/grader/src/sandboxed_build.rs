@@ -11,9 +11,9 @@ mod toolchain;
 pub use admission::PACKAGES;
 
 use crate::Stopwatch;
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use crate::rules::Allow;
-use crate::submission::{AnyCrate, AnySubmission};
+use crate::submission::{Crate, Submission};
 use generated::{Package, serde};
 use judge::sandbox;
 use process::child::{self, End, Limits, Output};
@@ -197,10 +197,10 @@ impl SandboxedBuild {
     ///
     /// # Errors
     /// If the crate doesn't compile, or something else fails, such as the disk.
-    pub(crate) fn build_any(
+    pub fn build(
         &self,
-        submission: &AnySubmission,
-        lab: AnyLab,
+        submission: &Submission,
+        lab: Lab,
         name: &str,
         time: Duration,
     ) -> Result<PathBuf, BuildError> {
@@ -377,12 +377,12 @@ fn remove_leftovers(shared: &Path) -> io::Result<()> {
 }
 
 /// Returns a crate and its direct and indirect dependencies in the same submission.
-fn with_dependencies(submission: &AnySubmission, lab: AnyLab) -> Vec<&AnyCrate> {
+fn with_dependencies(submission: &Submission, lab: Lab) -> Vec<&Crate> {
     let mut wanted = BTreeSet::from([lab]);
     // A crate depends only on earlier ones.
     for it in submission.crates.iter().rev() {
         if wanted.contains(&it.lab) {
-            wanted.extend(it.dependencies.iter().filter_map(|name| AnyLab::of_package(name)));
+            wanted.extend(it.dependencies.iter().filter_map(|name| Lab::of_package(name)));
         }
     }
     submission.crates.iter().filter(|it| wanted.contains(&it.lab)).collect()
@@ -394,7 +394,7 @@ fn program(folder: &Path, package: &str) -> PathBuf {
 
 /// Whether a crate of a submission was compiled from files outside of its folder. The compiler lists the
 /// files that it has read.
-fn uses_foreign_files(folder: &Path, crates: &[&AnyCrate]) -> io::Result<bool> {
+fn uses_foreign_files(folder: &Path, crates: &[&Crate]) -> io::Result<bool> {
     for entry in fs::read_dir(folder.join("target/release/deps"))? {
         let path = entry?.path();
         let Some(name) = path.file_stem().and_then(OsStr::to_str) else { continue };

@@ -1,6 +1,6 @@
 //! Saves finished grades, so that an interrupted batch can continue.
 
-use crate::grade::AnyGrade;
+use crate::grade::Grade;
 use crate::private;
 use labrpc::Fingerprint;
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,7 @@ pub(crate) const FOLDER: &str = ".kept";
 
 /// The grades of earlier, perhaps interrupted, runs of the grader.
 #[derive(Debug)]
-pub struct SavedGrades {
+pub(crate) struct SavedGrades {
     folder: PathBuf,
     program: u64,
     ignore: bool,
@@ -23,13 +23,13 @@ pub struct SavedGrades {
 struct SavedGrade {
     key: u64,
     program: u64,
-    grade: AnyGrade,
+    grade: Grade,
 }
 
 impl SavedGrades {
     /// Opens the saved grades of a batch, whose results are in the folder `out`. Creates the folder if necessary.
     /// Ignores grades by a different version of the grader or of `judge`. With `ignore`, ignores all grades.
-    pub fn open(out: &Path, judge: &Path, ignore: bool) -> io::Result<Self> {
+    pub(crate) fn open(out: &Path, judge: &Path, ignore: bool) -> io::Result<Self> {
         let folder = out.join(FOLDER);
         private::claim_folder(&folder)?;
         let mut program = Fingerprint::default();
@@ -39,7 +39,7 @@ impl SavedGrades {
     }
 
     /// Returns a submission's grade if it was saved with this key, and its report is still there.
-    pub(crate) fn load_any(&self, name: &str, key: u64) -> Option<AnyGrade> {
+    pub(crate) fn load(&self, name: &str, key: u64) -> Option<Grade> {
         if self.ignore {
             return None;
         }
@@ -49,7 +49,7 @@ impl SavedGrades {
     }
 
     /// Saves a grade.
-    pub(crate) fn save_any(&self, name: &str, key: u64, grade: &AnyGrade) -> io::Result<()> {
+    pub(crate) fn save(&self, name: &str, key: u64, grade: &Grade) -> io::Result<()> {
         let saved = SavedGrade { key, program: self.program, grade: grade.clone() };
         let unfinished = self.folder.join(format!("{name}.half"));
         private::write(&unfinished, serde_json::to_vec(&saved)?)?;
@@ -57,7 +57,7 @@ impl SavedGrades {
     }
 
     /// Removes a grade that is about to change.
-    pub fn remove(&self, name: &str) -> io::Result<()> {
+    pub(crate) fn remove(&self, name: &str) -> io::Result<()> {
         match fs::remove_file(self.file(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),

@@ -31,7 +31,7 @@ pub(crate) const TESTED_LESS: &str = "Tested less than planned: ";
 
 /// Grades single scenarios of a submission.
 #[derive(Clone, Copy, Debug)]
-pub struct ScenarioGrader<'a> {
+pub(crate) struct ScenarioGrader<'a> {
     /// Makes the runs.
     pub process: &'a JudgeProcess,
     /// The seeds.
@@ -41,20 +41,10 @@ pub struct ScenarioGrader<'a> {
 }
 
 impl ScenarioGrader<'_> {
-    /// Runs a scenario on all seeds. Skips the remaining seeds when no points are left to win or runs take too long.
-    /// Calls `finished` for each seed, run or skipped.
-    ///
-    /// # Errors
-    /// If a run can't be started.
-    pub fn grade(&self, scenario: &Scenario, finished: &dyn Fn()) -> io::Result<ScenarioGrade> {
-        let (mut grade, _) = self.grade_for_teacher(scenario, finished)?;
-        grade.remove_hidden_facts();
-        Ok(grade)
-    }
-
-    /// Does the same, but keeps the details of runs on hidden seeds. Also returns a remark on how
-    /// much the passing seeds have tested, if that isn't plain.
-    pub(crate) fn grade_for_teacher(
+    /// Runs a scenario on all seeds. Skips the remaining seeds when no points are left to win or
+    /// runs take too long. Calls `finished` for each seed, run or skipped. Also returns a remark on
+    /// how much the passing seeds have tested, if that isn't plain.
+    pub(crate) fn grade(
         &self,
         scenario: &Scenario,
         finished: &dyn Fn(),
@@ -195,7 +185,7 @@ fn replay_command(scenario: &str, seed: u64, reason: &Reason) -> String {
 }
 
 /// Returns the grade of a scenario before its first run.
-pub fn ungraded(scenario: &Scenario) -> ScenarioGrade {
+pub(crate) fn ungraded(scenario: &Scenario) -> ScenarioGrade {
     let points = points::of(scenario.name);
     ScenarioGrade {
         name: scenario.name.to_string(),

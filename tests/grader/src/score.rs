@@ -1,7 +1,7 @@
 //! The final points of a submission, after the weights, the safety cap and the late penalty.
 
-use crate::grade::{AnyGrade, AnyLabGrade, ScenarioGrade};
-use crate::lab::AnyLab;
+use crate::grade::{Grade, LabGrade, ScenarioGrade};
+use crate::lab::Lab;
 use crate::late::{Late, LocalTime};
 use crate::report::{points, short};
 use crate::safety::{self, Violation};
@@ -16,7 +16,7 @@ pub(crate) const ALL: u64 = 10_000;
 pub(crate) struct Scoring {
     /// The scenarios that all students have to pass, without results. If there are none, each
     /// submission is measured against its own labs.
-    pub assignment: Vec<AnyLabGrade>,
+    pub assignment: Vec<LabGrade>,
     /// The points of parts, in hundredths. Other parts keep the points of their scenarios.
     pub weights: BTreeMap<String, u64>,
     /// The highest percentage of a lab's points after a violation of safety.
@@ -85,7 +85,7 @@ impl PartScore {
 /// The cap on a lab that has violated safety. All points are weighted, and in hundredths.
 #[derive(Clone, Debug)]
 pub(crate) struct LabCap {
-    pub lab: AnyLab,
+    pub lab: Lab,
     pub violation: Violation,
     percent: u64,
     /// The highest points that the lab can get.
@@ -97,7 +97,7 @@ pub(crate) struct LabCap {
 impl LabCap {
     /// Caps a lab if it has violated safety. Its parts and its scenarios lose points in proportion,
     /// so that no report has numbers that add up to more than the cap.
-    fn apply(lab: &mut AnyLabGrade, parts: &mut [PartScore], percent: u64) -> Option<Self> {
+    fn apply(lab: &mut LabGrade, parts: &mut [PartScore], percent: u64) -> Option<Self> {
         let violation = safety::violations(lab).into_iter().next()?;
         let credits: Vec<u64> = lab.scenarios.iter().map(ScenarioGrade::credit).collect();
         let capped = scale_down(&credits, u64::from(lab.points()) * percent);
@@ -150,20 +150,13 @@ pub(crate) struct Score {
 pub(crate) struct Scored {
     /// The name of the folder with its results.
     pub folder: String,
-    pub grade: AnyGrade,
+    pub grade: Grade,
     pub score: Score,
-}
-
-impl Scored {
-    /// Returns a grade without weights and penalty, in a folder with the submission's name.
-    pub(crate) fn plain(grade: &AnyGrade) -> Self {
-        Scoring::default().apply(&grade.submission, grade.clone(), HandIn::default())
-    }
 }
 
 impl Scoring {
     /// Computes the final points. A grade without labs gets those of the assignment.
-    pub(crate) fn apply(&self, folder: &str, mut grade: AnyGrade, hand_in: HandIn) -> Scored {
+    pub(crate) fn apply(&self, folder: &str, mut grade: Grade, hand_in: HandIn) -> Scored {
         if grade.labs.is_empty() {
             grade.labs.clone_from(&self.assignment);
         }
@@ -194,7 +187,7 @@ impl Scoring {
     }
 
     /// Returns the parts of some labs, with no points reached.
-    fn parts_of(&self, labs: &[AnyLabGrade]) -> Vec<PartScore> {
+    fn parts_of(&self, labs: &[LabGrade]) -> Vec<PartScore> {
         let mut parts = Vec::new();
         for scenarios in labs.iter().flat_map(|it| it.scenarios.chunk_by(|a, b| a.part == b.part)) {
             let part = scenarios[0].part.clone();
@@ -232,7 +225,7 @@ impl Score {
     }
 
     /// Returns the points of each scenario of a lab, after the weights and the cap.
-    pub(crate) fn of_scenarios(&self, lab: &AnyLabGrade) -> Vec<u64> {
+    pub(crate) fn of_scenarios(&self, lab: &LabGrade) -> Vec<u64> {
         let weighted = lab.scenarios.iter().map(|it| self.weigh(&it.part, it.uncapped_credit()));
         let cap = self.caps.iter().find(|it| it.lab == lab.lab);
         scale_down(&weighted.collect::<Vec<_>>(), cap.map_or(u64::MAX, |it| it.limit))

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 /// The seeds that each scenario is run on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seeds {
+pub(crate) struct Seeds {
     visible: u64,
     hidden: Vec<u64>,
 }
@@ -15,7 +15,7 @@ impl Seeds {
     ///
     /// # Errors
     /// If there are no seeds, or a hidden seed is public or occurs twice.
-    pub fn new(visible: u64, hidden: Vec<u64>) -> Result<Self, String> {
+    pub(crate) fn new(visible: u64, hidden: Vec<u64>) -> Result<Self, String> {
         let mut known = BTreeSet::new();
         for seed in &hidden {
             if *seed < visible {
@@ -38,7 +38,7 @@ impl Seeds {
     ///
     /// # Errors
     /// If a line isn't a number. The error doesn't quote the line, which is a secret.
-    pub fn parse(text: &str) -> Result<Vec<u64>, String> {
+    pub(crate) fn parse(text: &str) -> Result<Vec<u64>, String> {
         let mut seeds = Vec::new();
         for (number, line) in text.lines().enumerate() {
             let line = line.split('#').next().unwrap_or_default().trim();
@@ -51,22 +51,22 @@ impl Seeds {
     }
 
     /// Returns the number of public seeds.
-    pub fn visible(&self) -> u64 {
+    pub(crate) fn visible(&self) -> u64 {
         self.visible
     }
 
     /// Returns the number of hidden seeds.
-    pub fn hidden(&self) -> u64 {
+    pub(crate) fn hidden(&self) -> u64 {
         self.hidden.len() as u64
     }
 
     /// Returns the number of all seeds.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.visible() + self.hidden()
     }
 
     /// Returns all seeds with their names in grades, public ones first.
-    pub fn iter(&self) -> impl Iterator<Item = (SeedName, u64)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (SeedName, u64)> {
         let visible = (0..self.visible).map(|seed| (SeedName::Visible(seed), seed));
         let hidden = (1..).zip(&self.hidden).map(|(n, seed)| (SeedName::Hidden(n), *seed));
         visible.chain(hidden)

@@ -4,15 +4,13 @@
 //! and keep data after a crash without writing it to disk. No sandbox can prevent that. The sources are read as tokens,
 //! so that comments and strings don't matter, and the inside of macros is searched too.
 
-pub use crate::numbered::find;
-
-use crate::submission::AnySubmission;
+use crate::submission::Submission;
 
 /// At most this many global variables are reported.
 const MAX_LINES: usize = 50;
 
 /// Returns a line such as ``lab2/src/lib.rs:12: `static`: …`` for each global variable.
-pub(crate) fn find_any(submission: &AnySubmission) -> Vec<String> {
+pub(crate) fn find(submission: &Submission) -> Vec<String> {
     let found = submission
         .crates
         .iter()

@@ -14,13 +14,11 @@ mod versions;
 #[cfg(test)]
 mod tests;
 
-pub use crate::numbered::{Crate, Submission};
-
 pub(crate) use archive::Format;
 pub(crate) use manifest::code_of;
 pub(crate) use source::Source;
 
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use crate::parts::Parts;
 use labrpc::Fingerprint;
 use manifest::Found;
@@ -30,20 +28,25 @@ use std::fs;
 use std::path::Path;
 use tree::Tree;
 
-/// A [`Submission`] with any labs.
+/// What a student has handed in.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AnySubmission {
+pub struct Submission {
+    /// The name of the folder, or of the archive without its extension.
     pub name: String,
-    pub crates: Vec<AnyCrate>,
+    /// In the order of the labs. There is at least one, and no lab occurs twice.
+    pub crates: Vec<Crate>,
     /// Sentences that say which of several versions is graded.
     pub remarks: Vec<String>,
 }
 
-/// A [`Crate`] of any lab.
+/// A lab's crate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AnyCrate {
-    pub lab: AnyLab,
+pub struct Crate {
+    /// The lab.
+    pub lab: Lab,
+    /// The library's source files by path, such as `src/log/mod.rs`.
     pub files: BTreeMap<String, String>,
+    /// Packages of this workspace, `serde`, or earlier labs of the same submission.
     pub dependencies: BTreeSet<String>,
     /// Whether the student hasn't begun it. It isn't graded, but a later lab depends on it.
     pub is_skeleton: bool,
@@ -61,7 +64,7 @@ impl Selection {
     /// Selects the labs with these parts, unless they are as a hand-out of the repository in `root` has them.
     pub(crate) fn new(root: &Path, parts: Parts) -> Result<Self, String> {
         let mut skeletons = BTreeSet::new();
-        for lab in AnyLab::all() {
+        for lab in Lab::all() {
             for given in [&[][..], &["lab2"], &handout::solutions()] {
                 let files = handout::skeleton(root, lab.package(), |it| given.contains(&it))?;
                 let sources = files
@@ -112,46 +115,39 @@ fn keep_latest(places: &mut Vec<Found<'_>>) -> Option<String> {
     Some(format!("Several archives have `{package}`. By its name, `{archive}` is graded."))
 }
 
-impl AnySubmission {
-    /// Reads a folder, a `.zip`, a `.tar` or a `.tar.gz`. The crates can be in subfolders.
+impl Submission {
+    /// Reads the selected labs, and those that they depend on, from a folder or an archive. The
+    /// crates can be in subfolders.
     ///
     /// # Errors
     /// If the submission can't be read, is too large, contains no lab or the same lab
     /// twice, or needs something that the grader doesn't support. The error is a list of lines for the
     /// student.
-    pub(crate) fn read(path: &Path) -> Result<Self, Vec<String>> {
-        Self::read_from(&Source::whole(path), &Selection::default())
-    }
-
-    /// Reads the selected labs, and those that they depend on.
     pub(crate) fn read_from(source: &Source, selection: &Selection) -> Result<Self, Vec<String>> {
         Self::of(source.name.clone(), &source.files().map_err(|why| vec![why])?, selection)
     }
 
     fn of(name: String, tree: &Tree, selection: &Selection) -> Result<Self, Vec<String>> {
-        let mut found: BTreeMap<AnyLab, Vec<Found<'_>>> = BTreeMap::new();
+        let mut found: BTreeMap<Lab, Vec<Found<'_>>> = BTreeMap::new();
         let (mut others, mut errors) = (Vec::new(), Vec::new());
         for (file, text) in tree.manifests() {
             match manifest::parse(file, text) {
-                Ok(Some((package, manifest))) => match AnyLab::of_package(&package) {
+                Ok(Some((package, manifest))) => match Lab::of_package(&package) {
                     Some(lab) => found.entry(lab).or_default().push(Found { file, lab, manifest }),
                     None => others.push(format!("`{package}`")),
                 },
                 Ok(None) => {}
                 Err(why) => {
-                    let lab = file.rsplit('/').nth(1).and_then(AnyLab::of_package);
-                    errors.extend(
-                        lab.is_none_or(|it| selection.parts.include_any(it)).then_some(why),
-                    );
+                    let lab = file.rsplit('/').nth(1).and_then(Lab::of_package);
+                    errors.extend(lab.is_none_or(|it| selection.parts.include(it)).then_some(why));
                 }
             }
         }
-        let labs: BTreeSet<AnyLab> = found.keys().copied().collect();
+        let labs: BTreeSet<Lab> = found.keys().copied().collect();
         let code_in = |it: &Found<'_>| {
             code(it.package(tree).sources(&mut Vec::new()).values().map(String::as_str))
         };
-        let (mut crates, mut needed, mut has_begun) =
-            (Vec::new(), BTreeSet::<AnyLab>::new(), false);
+        let (mut crates, mut needed, mut has_begun) = (Vec::new(), BTreeSet::<Lab>::new(), false);
         let mut remarks = Vec::new();
         // A lab depends only on earlier ones.
         for (lab, mut places) in found.into_iter().rev() {
@@ -159,7 +155,7 @@ impl AnySubmission {
             let is_skeleton = !places.iter().any(is_begun);
             places.retain(|it| is_skeleton || is_begun(it));
             has_begun |= !is_skeleton;
-            if (is_skeleton || !selection.parts.include_any(lab)) && !needed.contains(&lab) {
+            if (is_skeleton || !selection.parts.include(lab)) && !needed.contains(&lab) {
                 continue;
             }
             if !is_skeleton {
@@ -177,7 +173,7 @@ impl AnySubmission {
             }
             needed.extend(labs.iter().filter(|it| places[0].depends_on(**it)));
             match places[0].read(tree, &labs) {
-                Ok(it) => crates.insert(0, AnyCrate { is_skeleton, ..it }),
+                Ok(it) => crates.insert(0, Crate { is_skeleton, ..it }),
                 Err(lines) => errors.extend(lines),
             }
         }

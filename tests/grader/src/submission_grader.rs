@@ -1,18 +1,16 @@
 //! Grades one submission.
 
-pub use crate::numbered::{Step, SubmissionGrader, unreadable};
-
 use crate::Stopwatch;
-use crate::grade::{AnyGrade, AnyLabGrade, Reason, ScenarioGrade, Stage, Stopped};
+use crate::grade::{Grade, LabGrade, Reason, ScenarioGrade, Stage, Stopped};
 use crate::judge_process::JudgeProcess;
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use crate::parts::Parts;
 use crate::private;
 use crate::rules::{Allow, Rules};
 use crate::sandboxed_build::{BuildError, COMPILE_TIME, SandboxedBuild};
 use crate::scenario_grader::{ScenarioGrader, ungraded};
 use crate::shared_state;
-use crate::submission::AnySubmission;
+use crate::submission::Submission;
 use judge::protocol::Task;
 use process::workers::in_order;
 use scenarios::catalogue::{base_of, is_adversary};
@@ -29,42 +27,42 @@ const FIRST: usize = 4;
 /// At most this many failed runs of a lab are drawn as a timeline.
 const MAX_PICTURES: usize = 8;
 
-/// A [`SubmissionGrader`] for any labs.
-pub(crate) struct AnyGrader<'a> {
+/// Grades one submission.
+pub(crate) struct SubmissionGrader<'a> {
     pub build: &'a SandboxedBuild,
     pub rules: &'a Rules,
-    pub submission: &'a AnySubmission,
+    pub submission: &'a Submission,
     pub name: &'a str,
     pub jobs: usize,
-    pub progress: &'a (dyn Fn(AnyStep) + Sync),
+    pub progress: &'a (dyn Fn(Step) + Sync),
 }
 
-/// A [`Step`] for any lab.
+/// A step of grading, for a progress bar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AnyStep {
-    Compiling(AnyLab),
+pub(crate) enum Step {
+    Compiling(Lab),
     Running(u64),
     Finished,
 }
 
-impl AnyGrader<'_> {
+impl SubmissionGrader<'_> {
     /// Grades the submission. Writes timelines of failed runs into `folder`. The grade has the
     /// details of runs on hidden seeds, which students must not get.
     ///
     /// # Errors
     /// If something fails that isn't the submission's fault.
-    pub(crate) fn grade(&self, folder: &Path) -> io::Result<AnyGrade> {
+    pub(crate) fn grade(&self, folder: &Path) -> io::Result<Grade> {
         let mut grade = ungraded_submission(self.rules, &self.submission.name);
         grade.remarks.clone_from(&self.submission.remarks);
         let labs = self.submission.crates.iter().filter(|it| !it.is_skeleton).map(|it| it.lab);
-        let labs: Vec<AnyLab> = labs.filter(|lab| self.rules.parts.include_any(*lab)).collect();
+        let labs: Vec<Lab> = labs.filter(|lab| self.rules.parts.include(*lab)).collect();
         if labs.is_empty() {
             let parts = self.rules.parts.titles().unwrap_or_default();
             let why = vec![format!("it contains none of the graded parts, {parts}")];
-            return Ok(AnyGrade { stopped: Some(Stopped { at: Stage::Reading, why }), ..grade });
+            return Ok(Grade { stopped: Some(Stopped { at: Stage::Reading, why }), ..grade });
         }
         if !self.rules.allow(Allow::Statics) {
-            let why = shared_state::find_any(self.submission);
+            let why = shared_state::find(self.submission);
             if !why.is_empty() {
                 grade.stopped = Some(Stopped { at: Stage::Inspection, why });
                 grade.labs = labs.into_iter().map(|lab| skipped_lab(self.rules, lab)).collect();
@@ -75,10 +73,10 @@ impl AnyGrader<'_> {
         let deadline = Stopwatch::now() + self.rules.budget;
         let mut compile_time = COMPILE_TIME;
         for lab in labs {
-            (self.progress)(AnyStep::Compiling(lab));
+            (self.progress)(Step::Compiling(lab));
             let name = format!("{}-{}", self.name, lab.package());
             let began = Stopwatch::now();
-            let result = self.build.build_any(self.submission, lab, &name, compile_time);
+            let result = self.build.build(self.submission, lab, &name, compile_time);
             compile_time = compile_time.saturating_sub(began.elapsed());
             grade.labs.push(match result {
                 Ok(program) => self.run_lab(lab, program, deadline, folder, &mut grade.remarks)?,
@@ -98,12 +96,12 @@ impl AnyGrader<'_> {
 
     fn run_lab(
         &self,
-        lab: AnyLab,
+        lab: Lab,
         program: PathBuf,
         deadline: Stopwatch,
         folder: &Path,
         remarks: &mut Vec<String>,
-    ) -> io::Result<AnyLabGrade> {
+    ) -> io::Result<LabGrade> {
         let process = JudgeProcess {
             program,
             folder: self.build.empty_folder(),
@@ -112,7 +110,7 @@ impl AnyGrader<'_> {
         };
         let grader = ScenarioGrader { process: &process, seeds: &self.rules.seeds, deadline };
         let all = scenarios(lab, &self.rules.parts);
-        (self.progress)(AnyStep::Running(all.len() as u64 * self.rules.seeds.count()));
+        (self.progress)(Step::Running(all.len() as u64 * self.rules.seeds.count()));
         let (first, others) = all.split_at(FIRST.min(all.len()));
         let mut grades = self.run(&grader, first, remarks)?;
         if grades.iter().all(ScenarioGrade::only_timeouts) {
@@ -123,7 +121,7 @@ impl AnyGrader<'_> {
         remove_unselected_points(&mut grades, &self.rules.parts);
         draw_failures(&process, &mut grades, folder)?;
         fs::remove_file(&process.program)?;
-        Ok(AnyLabGrade { lab, scenarios: grades })
+        Ok(LabGrade { lab, scenarios: grades })
     }
 
     /// Runs scenarios in parallel. Returns their grades in order, and adds their remarks.
@@ -134,8 +132,8 @@ impl AnyGrader<'_> {
         remarks: &mut Vec<String>,
     ) -> io::Result<Vec<ScenarioGrade>> {
         let mut grades = Vec::new();
-        let finished = || (self.progress)(AnyStep::Finished);
-        let work = |at: usize| grader.grade_for_teacher(&scenarios[at], &finished);
+        let finished = || (self.progress)(Step::Finished);
+        let work = |at: usize| grader.grade(&scenarios[at], &finished);
         in_order(self.jobs, scenarios.len(), work, |_, result| {
             let (grade, remark) = result?;
             grades.push(grade);
@@ -145,7 +143,7 @@ impl AnyGrader<'_> {
         Ok(grades)
     }
 
-    fn remarks(&self, labs: &[AnyLabGrade], is_late: bool) -> Vec<String> {
+    fn remarks(&self, labs: &[LabGrade], is_late: bool) -> Vec<String> {
         let mut remarks = Vec::new();
         for lab in labs {
             let has_more = lab.scenarios.len() > FIRST;
@@ -216,13 +214,13 @@ fn draw_failures(
 }
 
 /// Returns the grade of a submission that can't be read.
-pub(crate) fn unreadable_any(rules: &Rules, name: &str, why: Vec<String>) -> AnyGrade {
+pub(crate) fn unreadable(rules: &Rules, name: &str, why: Vec<String>) -> Grade {
     let stopped = Some(Stopped { at: Stage::Reading, why });
-    AnyGrade { stopped, ..ungraded_submission(rules, name) }
+    Grade { stopped, ..ungraded_submission(rules, name) }
 }
 
-fn ungraded_submission(rules: &Rules, name: &str) -> AnyGrade {
-    AnyGrade {
+fn ungraded_submission(rules: &Rules, name: &str) -> Grade {
+    Grade {
         submission: name.to_string(),
         visible: rules.seeds.visible(),
         hidden: rules.seeds.hidden(),
@@ -238,11 +236,11 @@ fn skipped(rules: &Rules, scenario: &Scenario) -> ScenarioGrade {
 }
 
 /// Returns the grade of a lab that isn't run.
-pub(crate) fn skipped_lab(rules: &Rules, lab: AnyLab) -> AnyLabGrade {
+pub(crate) fn skipped_lab(rules: &Rules, lab: Lab) -> LabGrade {
     let scenarios = scenarios(lab, &rules.parts);
     let mut scenarios: Vec<_> = scenarios.iter().map(|it| skipped(rules, it)).collect();
     remove_unselected_points(&mut scenarios, &rules.parts);
-    AnyLabGrade { lab, scenarios }
+    LabGrade { lab, scenarios }
 }
 
 /// Takes the points from the scenarios that run only for the safety cap.
@@ -255,7 +253,7 @@ fn remove_unselected_points(grades: &mut [ScenarioGrade], parts: &Parts) {
 }
 
 /// Returns the scenarios of a lab that the grader runs.
-fn scenarios(lab: AnyLab, parts: &Parts) -> Vec<Scenario> {
+fn scenarios(lab: Lab, parts: &Parts) -> Vec<Scenario> {
     let is_graded = |scenario: &Scenario| {
         let (name, part) = (scenario.name, base_of(scenario.part));
         lab.has(part) && parts.is_run(part) && points::of(name).is_some()
@@ -271,7 +269,7 @@ mod tests {
     use std::time::Duration;
 
     /// Returns the parts of a lab that the grader runs, with their points.
-    fn points_of(lab: AnyLab, names: &[&str]) -> String {
+    fn points_of(lab: Lab, names: &[&str]) -> String {
         let rules = Rules {
             seeds: Seeds::new(1, Vec::new()).unwrap(),
             parts: Parts::named(names).unwrap(),
@@ -289,10 +287,10 @@ mod tests {
 
     #[test]
     fn a_finished_lab_meets_its_extra_part_even_if_that_has_no_points() {
-        assert_eq!(points_of(AnyLab::Lab2, &["2a", "2b"]), "2a=15 2b=25");
-        assert_eq!(points_of(AnyLab::Lab2, &["2c", "2d"]), "2c=20 2d=15 2x=0");
-        assert_eq!(points_of(AnyLab::Lab2, &["2d", "2x"]), "2d=15 2x=25");
-        assert_eq!(points_of(AnyLab::Lab3, &["3a", "3b"]), "3a=40 3b=35 3x=0");
-        assert_eq!(points_of(AnyLab::Lab4B, &["4b"]), "4b=55 4x=0");
+        assert_eq!(points_of(Lab::Lab2, &["2a", "2b"]), "2a=15 2b=25");
+        assert_eq!(points_of(Lab::Lab2, &["2c", "2d"]), "2c=20 2d=15 2x=0");
+        assert_eq!(points_of(Lab::Lab2, &["2d", "2x"]), "2d=15 2x=25");
+        assert_eq!(points_of(Lab::Lab3, &["3a", "3b"]), "3a=40 3b=35 3x=0");
+        assert_eq!(points_of(Lab::Lab4B, &["4b"]), "4b=55 4x=0");
     }
 }

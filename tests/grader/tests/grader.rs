@@ -117,8 +117,9 @@ fn endless_compilation_is_stopped() {
     let build = SandboxedBuild::new(&root(), &shared, 2, &[].into()).unwrap();
     build.build_base().unwrap();
     let files = [("src/lib.rs".to_string(), ENDLESS.to_string())].into();
-    let it = Crate { lab: Lab::Lab2, files, dependencies: [].into() };
-    let submission = Submission { name: "endless".to_string(), crates: vec![it] };
+    let it = Crate { lab: Lab::Lab2, files, dependencies: [].into(), is_skeleton: false };
+    let submission =
+        Submission { name: "endless".to_string(), crates: vec![it], remarks: Vec::new() };
     let time = Duration::from_secs(5);
     let began = Stopwatch::now();
     let result = build.build(&submission, Lab::Lab2, "endless", time);

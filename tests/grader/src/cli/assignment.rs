@@ -2,14 +2,14 @@
 //! sheet. All of it is checked before anything is compiled.
 
 use super::Arguments;
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use crate::late::{self, Late};
 use crate::parts::Parts;
 use crate::platform::sheet::Sheet;
 use crate::platform::{Origin, usernames};
 use crate::rules::Rules;
 use crate::score::{self, HandIn, Scoring};
-use crate::submission::{AnySubmission, Selection, Source};
+use crate::submission::{Selection, Source, Submission};
 use crate::submission_grader::skipped_lab;
 use crate::table;
 use handout::Record;
@@ -75,15 +75,15 @@ fn handout(arguments: &Arguments) -> Result<Option<Record>, String> {
 
 /// Returns the labs of the assignment: those with the named parts, or else those that each readable
 /// submission has. Returns none if the submissions differ in that.
-fn labs(parts: &Parts, sources: &[Source], selection: &Selection) -> Vec<AnyLab> {
+fn labs(parts: &Parts, sources: &[Source], selection: &Selection) -> Vec<Lab> {
     if *parts != Parts::all() {
-        return AnyLab::all().filter(|lab| parts.include_any(*lab)).collect();
+        return Lab::all().filter(|lab| parts.include(*lab)).collect();
     }
     let mut common = Vec::new();
     for source in sources {
-        let Ok(submission) = AnySubmission::read_from(source, selection) else { continue };
+        let Ok(submission) = Submission::read_from(source, selection) else { continue };
         let begun = submission.crates.iter().filter(|it| !it.is_skeleton);
-        let labs: Vec<AnyLab> = begun.map(|it| it.lab).collect();
+        let labs: Vec<Lab> = begun.map(|it| it.lab).collect();
         if !common.is_empty() && labs != common {
             return Vec::new();
         }

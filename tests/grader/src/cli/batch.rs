@@ -3,7 +3,7 @@
 use super::Arguments;
 use super::assignment::Assignment;
 use crate::Stopwatch;
-use crate::grade::AnyGrade;
+use crate::grade::Grade;
 use crate::platform::{Origin, feedback, sheet};
 use crate::private;
 use crate::report::{self, Extras};
@@ -11,8 +11,8 @@ use crate::rules::Rules;
 use crate::sandboxed_build::SandboxedBuild;
 use crate::saved_grades::SavedGrades;
 use crate::score::Scored;
-use crate::submission::{AnySubmission, Selection, Source};
-use crate::submission_grader::{AnyGrader, AnyStep, unreadable_any};
+use crate::submission::{Selection, Source, Submission};
+use crate::submission_grader::{Step, SubmissionGrader, unreadable};
 use indicatif::{ProgressBar, ProgressStyle};
 use labrpc::Fingerprint;
 use process::workers::in_order;
@@ -133,22 +133,23 @@ impl Batch<'_> {
     fn grade(&self, at: usize, jobs: usize, progress: &ProgressBar) -> io::Result<Graded> {
         let (began, name, source) = (Stopwatch::now(), &self.names[at], &self.sources[at]);
         let folder = self.arguments.out.join(name);
-        let submission = AnySubmission::read_from(source, self.selection);
+        let submission = Submission::read_from(source, self.selection);
         let key = submission.as_ref().ok().map(|it| self.key(it));
         let remarks = submission.as_ref().map(|it| it.remarks.clone()).unwrap_or_default();
-        let saved = key.and_then(|key| self.saved.load_any(name, key));
+        let saved = key.and_then(|key| self.saved.load(name, key));
         let is_saved = saved.is_some();
         if !is_saved {
             self.saved.remove(name)?;
             clear_results(&folder)?;
         }
         let grade = match (saved, submission) {
-            (Some(grade), _) => AnyGrade { submission: source.name.clone(), ..grade },
-            (None, Err(why)) => unreadable_any(self.rules, &source.name, why),
+            (Some(grade), _) => Grade { submission: source.name.clone(), ..grade },
+            (None, Err(why)) => unreadable(self.rules, &source.name, why),
             (None, Ok(submission)) => {
                 let progress = &|step| show(progress, name, step);
                 let (build, rules, submission) = (self.build, self.rules, &submission);
-                AnyGrader { build, rules, submission, name, jobs, progress }.grade(&folder)?
+                SubmissionGrader { build, rules, submission, name, jobs, progress }
+                    .grade(&folder)?
             }
         };
         // Weights, cap and penalty can change without new runs, so all reports are written anew.
@@ -156,15 +157,15 @@ impl Batch<'_> {
         report::write_scored(&folder, &result, self.arguments.hidden_results)?;
         report::write_hidden(&self.arguments.out, &result)?;
         if let Some(key) = key {
-            self.saved.save_any(name, key, &result.grade)?;
+            self.saved.save(name, key, &result.grade)?;
         }
         Ok(Graded { result, is_saved, time: began.elapsed(), remarks })
     }
 
     /// Returns a hash of all that the runs of a submission depend on.
-    fn key(&self, submission: &AnySubmission) -> u64 {
+    fn key(&self, submission: &Submission) -> u64 {
         let mut key = Fingerprint::default();
-        key.word(self.rules.digest_any(submission));
+        key.word(self.rules.digest(submission));
         key.bytes(submission.remarks.concat().as_bytes());
         key.bytes(self.build.withheld().join(" ").as_bytes());
         key.value()
@@ -202,14 +203,14 @@ fn progress_bar() -> ProgressBar {
     ProgressBar::new(0).with_style(style.progress_chars("=> "))
 }
 
-fn show(bar: &ProgressBar, name: &str, step: AnyStep) {
+fn show(bar: &ProgressBar, name: &str, step: Step) {
     match step {
-        AnyStep::Compiling(lab) => bar.set_message(format!("{name}: compiling {}", lab.package())),
-        AnyStep::Running(seeds) => {
+        Step::Compiling(lab) => bar.set_message(format!("{name}: compiling {}", lab.package())),
+        Step::Running(seeds) => {
             bar.inc_length(seeds);
             bar.set_message(name.to_string());
         }
-        AnyStep::Finished => bar.inc(1),
+        Step::Finished => bar.inc(1),
     }
 }
 

@@ -2,10 +2,8 @@
 
 use super::feedback;
 use super::sheet::{Filled, Sheet};
-use crate::grade::{
-    AnyGrade, AnyLabGrade, Reason, RunFailure, ScenarioGrade, SeedName, Stage, Stopped,
-};
-use crate::lab::AnyLab;
+use crate::grade::{Grade, LabGrade, Reason, RunFailure, ScenarioGrade, SeedName, Stage, Stopped};
+use crate::lab::Lab;
 use crate::late::Late;
 use crate::parts::Parts;
 use crate::report::{self, Visibility};
@@ -65,14 +63,14 @@ fn results(sources: &[Source]) -> Vec<Scored> {
             not_run: at,
             failures: Vec::new(),
         };
-        let grade = AnyGrade {
+        let grade = Grade {
             submission: source.name.clone(),
             visible: 2,
             hidden: 0,
             parts: Parts::all(),
             stopped: None,
             remarks: Vec::new(),
-            labs: vec![AnyLabGrade { lab: AnyLab::Lab2, scenarios: vec![scenario] }],
+            labs: vec![LabGrade { lab: Lab::Lab2, scenarios: vec![scenario] }],
         };
         results.push(Scoring::default().apply(&at.to_string(), grade, HandIn::default()));
     }

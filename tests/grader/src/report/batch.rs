@@ -3,8 +3,8 @@
 use super::hidden;
 use super::page::{address, frame, text};
 use super::text::{Verdict, clean, points, scenarios, short, was_run};
-use crate::grade::AnyGrade;
-use crate::lab::{AnyLab, all_parts};
+use crate::grade::Grade;
+use crate::lab::{Lab, all_parts};
 use crate::late::Late;
 use crate::scenario_grader::TESTED_LESS;
 use crate::score::{Score, Scored};
@@ -79,7 +79,7 @@ fn parts(results: &[Scored]) -> Vec<&'static str> {
 }
 
 /// Returns the points for a part in hundredths, or `None` if it wasn't submitted.
-fn of_part(grade: &AnyGrade, score: &Score, part: &str) -> Option<u64> {
+fn of_part(grade: &Grade, score: &Score, part: &str) -> Option<u64> {
     if scenarios(grade).all(|it| it.part != part) {
         return None;
     }
@@ -130,8 +130,8 @@ fn submissions(body: &mut String, results: &[Scored]) {
     }
     *body += "<th class=\"n\">points</th><th class=\"n\">of</th>";
     let parts = parts(results);
-    let counts = |lab: &AnyLab| parts.iter().any(|part| lab.has(part));
-    for lab in AnyLab::all().filter(counts) {
+    let counts = |lab: &Lab| parts.iter().any(|part| lab.has(part));
+    for lab in Lab::all().filter(counts) {
         let _ = write!(body, "<th class=\"n\">lab {}</th>", lab.title());
     }
     *body += "<th>status</th></tr></thead>\n<tbody>\n";
@@ -149,7 +149,7 @@ fn submissions(body: &mut String, results: &[Scored]) {
         } else {
             grade.points().to_string()
         });
-        for lab in AnyLab::all().filter(counts) {
+        for lab in Lab::all().filter(counts) {
             let mine = grade.labs.iter().find(|it| it.lab == lab);
             numbers.push(mine.map(|it| points(it.credit())).unwrap_or_default());
         }

@@ -5,7 +5,7 @@
 //! hidden. Without an explicit format, Gradescope would read the texts as HTML.
 
 use super::text::{Verdict, clean, describe, number, overview, scenarios, scoring};
-use crate::grade::{AnyGrade, ScenarioGrade};
+use crate::grade::{Grade, ScenarioGrade};
 use crate::score::Score;
 use clap::ValueEnum;
 use serde::Serialize;
@@ -55,7 +55,7 @@ struct Points {
 }
 
 /// Returns the content of the file. `hidden` applies to all that depends on the hidden seeds.
-pub(crate) fn text(grade: &AnyGrade, score: &Score, hidden: Visibility) -> String {
+pub(crate) fn text(grade: &Grade, score: &Score, hidden: Visibility) -> String {
     let mut paragraphs = overview(grade, Some(score));
     let mut all = Vec::new();
     if hidden == Visibility::Visible || grade.hidden == 0 {
@@ -93,8 +93,8 @@ pub(crate) fn text(grade: &AnyGrade, score: &Score, hidden: Visibility) -> Strin
 }
 
 /// Returns a grade without anything that depends on the hidden seeds.
-fn on_public_seeds(grade: &AnyGrade) -> AnyGrade {
-    let mut public = AnyGrade { hidden: 0, remarks: Vec::new(), ..grade.clone() };
+fn on_public_seeds(grade: &Grade) -> Grade {
+    let mut public = Grade { hidden: 0, remarks: Vec::new(), ..grade.clone() };
     for scenario in public.labs.iter_mut().flat_map(|lab| &mut lab.scenarios) {
         // The public seeds run first, and only the last seeds are skipped.
         let run = (scenario.passed + scenario.failures.len() as u64).min(grade.visible);
@@ -107,7 +107,7 @@ fn on_public_seeds(grade: &AnyGrade) -> AnyGrade {
 
 /// Returns a test for each scenario. Without a `score`, they are about the public seeds, and have
 /// no points.
-fn tests(grade: &AnyGrade, score: Option<&Score>, visibility: Visibility) -> Vec<Test> {
+fn tests(grade: &Grade, score: Option<&Score>, visibility: Visibility) -> Vec<Test> {
     let mut tests = Vec::new();
     for lab in &grade.labs {
         let credits = score.map(|it| it.of_scenarios(lab)).unwrap_or_default();

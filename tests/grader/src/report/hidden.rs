@@ -1,7 +1,7 @@
 //! `.kept/NAME.txt`: the failures on hidden seeds, for the teacher.
 
 use super::text::{clean, describe_failure, scenarios};
-use crate::grade::AnyGrade;
+use crate::grade::Grade;
 use crate::saved_grades;
 use std::fmt::Write;
 
@@ -11,7 +11,7 @@ pub(crate) fn path(submission: &str) -> String {
 }
 
 /// Returns the content of the file, or `None` if the grade has no details of a hidden seed.
-pub(crate) fn text(grade: &AnyGrade) -> Option<String> {
+pub(crate) fn text(grade: &Grade) -> Option<String> {
     let mut body = String::new();
     for scenario in scenarios(grade) {
         let mut failures = String::new();

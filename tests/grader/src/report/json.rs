@@ -1,14 +1,14 @@
 //! `grade.json`: the grade as data, with points.
 
 use super::text::number;
-use crate::grade::{AnyGrade, AnyLabGrade, ScenarioGrade, Stopped};
-use crate::lab::AnyLab;
+use crate::grade::{Grade, LabGrade, ScenarioGrade, Stopped};
+use crate::lab::Lab;
 use crate::parts::Parts;
 use crate::safety::Violation;
 use crate::score::{LabCap, Score};
 use serde::Serialize;
 
-/// An [`AnyGrade`] with points added. Its JSON can be read as an `AnyGrade` again.
+/// A [`Grade`] with points added. Its JSON can be read as a `Grade` again.
 #[derive(Serialize)]
 struct Object<'a> {
     submission: &'a str,
@@ -45,7 +45,7 @@ struct CapObject {
 
 #[derive(Serialize)]
 struct CappedLab {
-    lab: AnyLab,
+    lab: Lab,
     limit: f64,
     deducted: f64,
     #[serde(flatten)]
@@ -54,7 +54,7 @@ struct CappedLab {
 
 #[derive(Serialize)]
 struct LabObject<'a> {
-    lab: AnyLab,
+    lab: Lab,
     credit: f64,
     points: u32,
     scenarios: Vec<ScenarioObject<'a>>,
@@ -69,8 +69,8 @@ struct ScenarioObject<'a> {
 
 /// Returns the content of the file. For a submission, a lab or a scenario, `credit` has the
 /// points reached, and `points` the possible points.
-pub(crate) fn text(grade: &AnyGrade, score: &Score) -> String {
-    let AnyGrade { submission, visible, hidden, parts, stopped, remarks, labs } = grade;
+pub(crate) fn text(grade: &Grade, score: &Score) -> String {
+    let Grade { submission, visible, hidden, parts, stopped, remarks, labs } = grade;
     let object = Object {
         submission,
         status: grade.status(),
@@ -101,8 +101,8 @@ fn capped_lab(cap: &LabCap) -> CappedLab {
     CappedLab { lab: cap.lab, limit, deducted, violation: cap.violation.clone() }
 }
 
-fn lab_object(grade: &AnyLabGrade) -> LabObject<'_> {
-    let AnyLabGrade { lab, scenarios } = grade;
+fn lab_object(grade: &LabGrade) -> LabObject<'_> {
+    let LabGrade { lab, scenarios } = grade;
     let object =
         |scenario| ScenarioObject { credit: number(ScenarioGrade::credit(scenario)), scenario };
     LabObject {

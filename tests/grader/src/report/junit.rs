@@ -4,13 +4,13 @@
 //! suite contains the error.
 
 use super::text::{Verdict, clean, describe, of_points, points, scenarios, seeds, stage};
-use crate::grade::{AnyGrade, AnyLabGrade, ScenarioGrade, Stopped};
+use crate::grade::{Grade, LabGrade, ScenarioGrade, Stopped};
 use crate::score::Score;
 use linearizability::escape;
 use std::fmt::Write;
 
 /// Returns the content of the file: well-formed XML 1.0 for any texts in the grade.
-pub(crate) fn text(grade: &AnyGrade, score: &Score) -> String {
+pub(crate) fn text(grade: &Grade, score: &Score) -> String {
     let mut out = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".to_string();
     let errors = usize::from(grade.stopped.is_some());
     let (all, failures, skipped) = count(scenarios(grade));
@@ -52,7 +52,7 @@ fn error(out: &mut String, stopped: &Stopped) {
     );
 }
 
-fn suite(out: &mut String, lab: &AnyLabGrade, score: &Score) {
+fn suite(out: &mut String, lab: &LabGrade, score: &Score) {
     let (all, failures, skipped) = count(lab.scenarios.iter());
     let _ = writeln!(
         out,

@@ -7,7 +7,7 @@ use super::text::{
     SEARCH, Verdict, by_part, clean, more, of_points, points, scenarios, scoring, search_command,
     seeds, short, shown_failures, unwritten, was_run,
 };
-use crate::grade::{AnyGrade, AnyLabGrade, Facts, RunFailure, ScenarioGrade, Stopped};
+use crate::grade::{Facts, Grade, LabGrade, RunFailure, ScenarioGrade, Stopped};
 use crate::score::Score;
 use linearizability::{PAGE_STYLE, escape};
 use scenarios::catalogue::about_part;
@@ -16,7 +16,7 @@ use std::fmt::Write;
 const STYLE: &str = include_str!("page.css");
 
 /// Returns the page.
-pub(crate) fn html(grade: &AnyGrade, score: &Score) -> String {
+pub(crate) fn html(grade: &Grade, score: &Score) -> String {
     let lacks_a_lab = score.points() > 100 * u64::from(grade.points());
     let total = if score.is_adjusted() || lacks_a_lab {
         format!("<b>{}</b> of {} points", points(score.credit()), short(score.points()))
@@ -84,7 +84,7 @@ fn not_run_because(body: &mut String, stopped: &Stopped, was_run: bool) {
 }
 
 /// Adds a table of points by lab and part.
-fn overview(body: &mut String, labs: &[AnyLabGrade]) {
+fn overview(body: &mut String, labs: &[LabGrade]) {
     if labs.is_empty() {
         return;
     }
@@ -126,11 +126,11 @@ fn remarks(body: &mut String, remarks: &[String]) {
     *body += "</ul>\n";
 }
 
-fn with(grade: &AnyGrade, verdict: Verdict) -> Vec<&ScenarioGrade> {
+fn with(grade: &Grade, verdict: Verdict) -> Vec<&ScenarioGrade> {
     scenarios(grade).filter(|scenario| Verdict::of(scenario) == verdict).collect()
 }
 
-fn failed(body: &mut String, grade: &AnyGrade) {
+fn failed(body: &mut String, grade: &Grade) {
     let mut failed = with(grade, Verdict::Failed);
     failed.retain(|scenario| !scenario.is_unwritten());
     if !failed.is_empty() {
@@ -142,7 +142,7 @@ fn failed(body: &mut String, grade: &AnyGrade) {
 }
 
 /// Summarizes all scenarios that reach unwritten code, with the details of the first scenario.
-fn not_written(body: &mut String, grade: &AnyGrade) {
+fn not_written(body: &mut String, grade: &Grade) {
     let unwritten = unwritten(grade);
     let Some(first) = unwritten.first() else { return };
     let _ = writeln!(
@@ -156,7 +156,7 @@ fn not_written(body: &mut String, grade: &AnyGrade) {
     *body += "</ul>\n</article>\n";
 }
 
-fn not_run(body: &mut String, grade: &AnyGrade) {
+fn not_run(body: &mut String, grade: &Grade) {
     let not_run = with(grade, Verdict::NotRun);
     if !not_run.is_empty() && was_run(grade) {
         let names: Vec<String> = not_run.iter().map(|scenario| text(&scenario.name)).collect();
@@ -219,7 +219,7 @@ fn one_seed_facts(body: &mut String, facts: &Facts) {
     }
 }
 
-fn passed(body: &mut String, grade: &AnyGrade) {
+fn passed(body: &mut String, grade: &Grade) {
     let passed = with(grade, Verdict::Passed);
     if passed.is_empty() {
         return;

@@ -5,11 +5,13 @@
 mod scores;
 
 use super::text::{number, points};
+use super::{Extras, Visibility, write_scored, write_summary};
 use crate::grade::{
-    AnyGrade, AnyLabGrade, Facts, Reason, RunFailure, ScenarioGrade, SeedName, Stage, Stopped,
+    Facts, Grade, LabGrade, Reason, RunFailure, ScenarioGrade, SeedName, Stage, Stopped,
 };
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use crate::parts::Parts;
+use crate::score::{HandIn, Scored, Scoring};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
@@ -55,7 +57,7 @@ fn facts(name: &str, seed: u64) -> Facts {
 }
 
 /// Returns a grade that uses every field.
-fn everything() -> AnyGrade {
+fn everything() -> Grade {
     let property = || Reason::Property("election safety".to_string());
     let mut few =
         scenario("re_election_2a", "a new leader comes when the old one is cut off", 5, 5);
@@ -77,7 +79,7 @@ fn everything() -> AnyGrade {
     let mut quiet = scenario("snapshot_4x", "<i>a part</i> that nobody knows", 1, 2);
     quiet.passed = 29;
     quiet.failures = vec![hidden(20, Reason::Deadlock)];
-    AnyGrade {
+    Grade {
         submission: "alice & \"bob\"/<b>".to_string(),
         visible: 10,
         hidden: 20,
@@ -85,15 +87,15 @@ fn everything() -> AnyGrade {
         stopped: None,
         remarks: vec!["lab2/src/lib.rs:9: `HashMap<u64, _>`: its order differs".to_string()],
         labs: vec![
-            AnyLabGrade {
-                lab: AnyLab::Lab2,
+            LabGrade {
+                lab: Lab::Lab2,
                 scenarios: vec![
                     scenario("initial_election_2a", "one leader, and no other", 5, 5),
                     few,
                     many,
                 ],
             },
-            AnyLabGrade { lab: AnyLab::Lab4B, scenarios: vec![quiet] },
+            LabGrade { lab: Lab::Lab4B, scenarios: vec![quiet] },
         ],
     }
 }
@@ -104,33 +106,33 @@ fn not_run(mut scenario: ScenarioGrade) -> ScenarioGrade {
 }
 
 /// Returns the grade of a submission that doesn't compile.
-fn stopped() -> AnyGrade {
+fn stopped() -> Grade {
     let why = vec!["error[E0308]: expected `Vec<u8>`".to_string(), format!(" --> {HOSTILE}")];
     let scenarios = vec![not_run(scenario("re_election_2a", "a new leader comes", 5, 5))];
-    AnyGrade {
+    Grade {
         submission: "=carol".to_string(),
         visible: 1,
         hidden: 29,
         stopped: Some(Stopped { at: Stage::Compilation, why }),
-        labs: vec![AnyLabGrade { lab: AnyLab::Lab2, scenarios }],
+        labs: vec![LabGrade { lab: Lab::Lab2, scenarios }],
         ..nothing()
     }
 }
 
 /// Returns the grade of a submission with one lab that compiles and one that doesn't.
-fn partly() -> AnyGrade {
+fn partly() -> Grade {
     let scenarios = vec![not_run(scenario("basic_3a", "clients come to agree", 2, 5))];
     let mut grade = everything();
     grade.submission = "erin".to_string();
     grade.stopped = stopped().stopped;
     grade.labs.truncate(1);
-    grade.labs.push(AnyLabGrade { lab: AnyLab::Lab3, scenarios });
+    grade.labs.push(LabGrade { lab: Lab::Lab3, scenarios });
     grade
 }
 
 /// Returns the grade of an unfinished submission: some scenarios reach unwritten code on some or
 /// all seeds.
-fn begun() -> AnyGrade {
+fn begun() -> Grade {
     let begun = |name: &str, about, passed| {
         let mut scenario = scenario(name, about, 2, 5);
         (scenario.passed, scenario.not_run) = (passed, 18);
@@ -151,14 +153,14 @@ fn begun() -> AnyGrade {
         begun("persist1_2c", "servers restart", 0),
         begun("persist2_2c", "more servers restart", 0),
     ];
-    let labs = vec![AnyLabGrade { lab: AnyLab::Lab2, scenarios }];
-    AnyGrade { submission: "frank".to_string(), labs, remarks: Vec::new(), ..everything() }
+    let labs = vec![LabGrade { lab: Lab::Lab2, scenarios }];
+    Grade { submission: "frank".to_string(), labs, remarks: Vec::new(), ..everything() }
 }
 
 /// Returns the grade of a submission without a lab.
-fn nothing() -> AnyGrade {
+fn nothing() -> Grade {
     let why = vec!["no crate called lab2, lab3, lab4a or lab4b".to_string()];
-    AnyGrade {
+    Grade {
         submission: "dave".to_string(),
         visible: 10,
         hidden: 0,
@@ -169,7 +171,7 @@ fn nothing() -> AnyGrade {
     }
 }
 
-fn all() -> [(&'static str, AnyGrade); 5] {
+fn all() -> [(&'static str, Grade); 5] {
     [
         ("everything", everything()),
         ("stopped", stopped()),
@@ -185,15 +187,17 @@ fn files(folder: &Path) -> BTreeMap<String, String> {
     entries.map(|it| (it.file_name().into_string().unwrap(), text(it.path()))).collect()
 }
 
-fn written(grade: &AnyGrade) -> BTreeMap<String, String> {
+fn written(grade: &Grade) -> BTreeMap<String, String> {
     let folder = tempfile::tempdir().unwrap();
-    super::write_any(folder.path(), grade).unwrap();
+    write_scored(folder.path(), &plain(grade), Visibility::Visible).unwrap();
     files(folder.path())
 }
 
-fn written_batch(grades: &[AnyGrade]) -> BTreeMap<String, String> {
+fn written_batch(grades: &[Grade]) -> BTreeMap<String, String> {
     let folder = tempfile::tempdir().unwrap();
-    super::write_any_batch(folder.path(), grades).unwrap();
+    let results: Vec<_> =
+        grades.iter().map(|it| plain(&it.clone().without_hidden_facts())).collect();
+    write_summary(folder.path(), &results, &Extras::default()).unwrap();
     files(folder.path())
 }
 
@@ -213,6 +217,11 @@ fn compare(name: &str, text: &str) {
         text == expected,
         "{name} has changed: if that is right, run this test with UPDATE_GOLDENFILES=1"
     );
+}
+
+/// Returns a grade without weights and penalty, in a folder with the submission's name.
+fn plain(grade: &Grade) -> Scored {
+    Scoring::default().apply(&grade.submission, grade.clone(), HandIn::default())
 }
 
 #[test]
@@ -283,7 +292,7 @@ fn pages_contain_no_scripts_or_links() {
 #[test]
 fn a_grade_can_be_read_again() {
     for (_, grade) in all() {
-        let read: AnyGrade = serde_json::from_str(&written(&grade)["grade.json"]).unwrap();
+        let read: Grade = serde_json::from_str(&written(&grade)["grade.json"]).unwrap();
         assert_eq!(read, grade.without_hidden_facts());
     }
 }
@@ -326,7 +335,7 @@ fn names_are_quoted_in_the_table() {
         ("\u{0}=2", "'=2"),
         ("ü", "ü"),
     ];
-    let grades = fields.map(|(name, _)| AnyGrade { submission: name.to_string(), ..nothing() });
+    let grades = fields.map(|(name, _)| Grade { submission: name.to_string(), ..nothing() });
     let rest = ",can't be graded,0.00,0,,,,,,,,,,,,0.00,0,,0,,0.00,\r\n";
     let header = "submission,status,points,of,2A,2B,2C,2D,2X,3A,3B,3X,4A,4B,4X,\
                   final,final of,days late,penalty %,attempt,lost to safety cap,violations\r\n";
@@ -368,7 +377,7 @@ fn only_graded_parts_are_shown() {
 fn errors_name_the_file() {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir(folder.path().join("junit.xml")).unwrap();
-    let error = super::write_any(folder.path(), &nothing()).unwrap_err();
+    let error = write_scored(folder.path(), &plain(&nothing()), Visibility::Visible).unwrap_err();
     assert!(error.to_string().contains("junit.xml"), "{error}");
 }
 

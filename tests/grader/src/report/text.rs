@@ -1,6 +1,6 @@
 //! Functions that several of the report's files use.
 
-use crate::grade::{AnyGrade, Reason, RunFailure, ScenarioGrade, Stage};
+use crate::grade::{Grade, Reason, RunFailure, ScenarioGrade, Stage};
 use crate::score::Score;
 use std::fmt::Write;
 
@@ -8,7 +8,7 @@ use std::fmt::Write;
 const SHOWN: usize = 5;
 
 /// Formats hundredths of points: `12.50`.
-pub fn points(hundredths: u64) -> String {
+pub(crate) fn points(hundredths: u64) -> String {
     format!("{}.{:02}", hundredths / 100, hundredths % 100)
 }
 
@@ -71,12 +71,12 @@ pub(crate) fn stage(stage: Stage) -> &'static str {
 }
 
 /// Returns all scenarios, in order.
-pub(crate) fn scenarios(grade: &AnyGrade) -> impl Iterator<Item = &ScenarioGrade> {
+pub(crate) fn scenarios(grade: &Grade) -> impl Iterator<Item = &ScenarioGrade> {
     grade.labs.iter().flat_map(|lab| &lab.scenarios)
 }
 
 /// Whether any scenario was run.
-pub(crate) fn was_run(grade: &AnyGrade) -> bool {
+pub(crate) fn was_run(grade: &Grade) -> bool {
     scenarios(grade).any(|scenario| Verdict::of(scenario) != Verdict::NotRun)
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn more(scenario: &ScenarioGrade) -> Option<String> {
 }
 
 /// Returns the scenarios whose runs all reach code that isn't written yet.
-pub(crate) fn unwritten(grade: &AnyGrade) -> Vec<&ScenarioGrade> {
+pub(crate) fn unwritten(grade: &Grade) -> Vec<&ScenarioGrade> {
     scenarios(grade).filter(|scenario| scenario.is_unwritten()).collect()
 }
 
@@ -151,7 +151,7 @@ pub(crate) fn search_command(scenario: &ScenarioGrade) -> Option<String> {
 }
 
 /// Returns the paragraphs about a whole submission. Without a `score`, they have no points.
-pub(crate) fn overview(grade: &AnyGrade, score: Option<&Score>) -> Vec<String> {
+pub(crate) fn overview(grade: &Grade, score: Option<&Score>) -> Vec<String> {
     let mut paragraphs = Vec::new();
     if let Some(stopped) = &grade.stopped {
         paragraphs.push(format!("{}:\n{}", stopped.at, stopped.why.join("\n")));
@@ -174,7 +174,7 @@ pub(crate) fn overview(grade: &AnyGrade, score: Option<&Score>) -> Vec<String> {
 }
 
 /// Returns the points and the failures of a submission as plain text.
-pub(crate) fn report(grade: &AnyGrade, score: &Score) -> String {
+pub(crate) fn report(grade: &Grade, score: &Score) -> String {
     let (credit, of) = (points(score.credit()), short(score.points()));
     let mut paragraphs = vec![format!("{}: {credit} of {of} points", grade.submission)];
     paragraphs.extend(overview(grade, Some(score)));
@@ -207,8 +207,8 @@ pub(crate) fn describe_failure(failure: &RunFailure) -> String {
 }
 
 /// Explains how points are counted.
-pub(crate) fn scoring(grade: &AnyGrade, score: &Score) -> String {
-    let AnyGrade { visible, hidden, .. } = grade;
+pub(crate) fn scoring(grade: &Grade, score: &Score) -> String {
+    let Grade { visible, hidden, .. } = grade;
     let only = grade.parts.titles().map(|it| format!("Only these parts are graded: {it}. "));
     let only = only.unwrap_or_default();
     let public = match visible {

@@ -1,9 +1,9 @@
 //! Generates the cargo workspace in which a submission is compiled.
 
 use super::SandboxedBuild;
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use crate::rules::Allow;
-use crate::submission::AnyCrate;
+use crate::submission::Crate;
 use admission::PACKAGES;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ pub(super) struct Package {
 
 impl SandboxedBuild {
     /// Returns a submission's crate, and the packages that hide the reference solution from it.
-    pub(super) fn packages(&self, it: &AnyCrate) -> Vec<Package> {
+    pub(super) fn packages(&self, it: &Crate) -> Vec<Package> {
         let name = it.lab.package();
         let is_hidden = !self.allowed.contains(&Allow::Reference);
         let provided = |package: &str| format!("provided-{name}-{package}");
@@ -86,7 +86,7 @@ impl SandboxedBuild {
         let mut features = Vec::new();
         if package == "lab" {
             // One build serves all labs, so it has all their scenarios and earlier solutions.
-            features.extend(AnyLab::all().map(AnyLab::package));
+            features.extend(Lab::all().map(Lab::package));
             // Submissions see the store only in lab 4B, and only with the reference master.
             if !self.withheld.contains(&"lab4a") {
                 features.push("store");
@@ -165,7 +165,7 @@ mod tests {
         for allowed in [[].into(), [Allow::Reference].into()] {
             let build = SandboxedBuild::new(&root.join("../.."), shared.path(), 1, &allowed);
             let dependencies = json!({ "lab2": { "path": "../lab2" } });
-            let judge = build.unwrap().judge("judge-lab2", dependencies, AnyLab::Lab2.catalogue());
+            let judge = build.unwrap().judge("judge-lab2", dependencies, Lab::Lab2.catalogue());
             let manifest: Value = toml::from_str(&judge.manifest).unwrap();
             let lab = &manifest["dependencies"]["lab"];
             assert_eq!(lab["default-features"], allowed.contains(&Allow::Reference), "{manifest}");

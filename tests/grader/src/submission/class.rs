@@ -2,8 +2,8 @@
 
 use super::archive::{self, Format};
 use super::source::Source;
-use super::{AnySubmission, Selection, name_of, tree};
-use crate::lab::AnyLab;
+use super::{Selection, Submission, name_of, tree};
+use crate::lab::Lab;
 use crate::platform::{Entry, Origin, Platform};
 use crate::table::is_digits;
 use std::cmp::{Ordering, Reverse};
@@ -124,13 +124,12 @@ pub(crate) fn is_class(students: &[Source]) -> bool {
     }
     let students = students.iter().filter(|it| !is_of_one_student(&it.name));
     let mut seen = BTreeSet::new();
-    let readable =
-        students.filter_map(|it| AnySubmission::read_from(it, &Selection::default()).ok());
+    let readable = students.filter_map(|it| Submission::read_from(it, &Selection::default()).ok());
     readable.flat_map(|it| it.crates).any(|it| !seen.insert(it.lab))
 }
 
 fn is_of_one_student(entry: &str) -> bool {
-    AnyLab::of_package(entry).is_some() || ["docs", "src"].contains(&entry)
+    Lab::of_package(entry).is_some() || ["docs", "src"].contains(&entry)
 }
 
 /// Returns the entries of a folder or a zip, and whether each is a folder. If the only one is a folder, returns its path and its

@@ -3,9 +3,9 @@
 //! The grader compiles the crate with a manifest of its own. It ignores profiles, features, lints and
 //! dev-dependencies. Settings that would change the result are refused.
 
-use super::AnyCrate;
+use super::Crate;
 use super::tree::Tree;
-use crate::lab::AnyLab;
+use crate::lab::Lab;
 use admission::Package;
 use std::collections::BTreeSet;
 use toml::{Table, Value};
@@ -14,7 +14,7 @@ use toml::{Table, Value};
 pub(crate) struct Found<'a> {
     /// The path of the manifest.
     pub file: &'a str,
-    pub lab: AnyLab,
+    pub lab: Lab,
     pub manifest: Table,
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn parse(file: &str, text: &[u8]) -> Result<Option<(String, Table)>, 
 /// Returns the manifest for the files of a folder `src`, if they implement the trait of a lab. If
 /// they are the submission's only crate, it is enough that they name the trait.
 pub(crate) fn for_sources(files: &[(String, Vec<u8>)], is_only_crate: bool) -> Option<String> {
-    use AnyLab::{Lab2, Lab3, Lab4A, Lab4B, Moves, Once, Rsm, Versions};
+    use Lab::{Lab2, Lab3, Lab4A, Lab4B, Moves, Once, Rsm, Versions};
     let code: String =
         files.iter().map(|(_, bytes)| code_of(&String::from_utf8_lossy(bytes))).collect();
     // A later lab may have a copy of an earlier one.
@@ -55,7 +55,7 @@ pub(crate) fn for_sources(files: &[(String, Vec<u8>)], is_only_crate: bool) -> O
         let path = format!("{package}::");
         !is_own_module && code.match_indices(&path).any(|(at, _)| !code[..at].ends_with(is_in_path))
     };
-    let earlier = AnyLab::all().filter(|it| *it < lab).map(AnyLab::package).filter(is_used);
+    let earlier = Lab::all().filter(|it| *it < lab).map(Lab::package).filter(is_used);
     let dependencies: Vec<_> = earlier
         .chain(["lab", "serde"])
         .map(|it| format!("{it} = {{ optional = true }}\n"))
@@ -78,18 +78,14 @@ pub(crate) fn code_of(source: &str) -> String {
 
 impl Found<'_> {
     /// Reads the crate. `labs` are all labs of the submission.
-    pub(crate) fn read(
-        &self,
-        tree: &Tree,
-        labs: &BTreeSet<AnyLab>,
-    ) -> Result<AnyCrate, Vec<String>> {
+    pub(crate) fn read(&self, tree: &Tree, labs: &BTreeSet<Lab>) -> Result<Crate, Vec<String>> {
         let package = self.package(tree);
         let labs: Vec<&str> = labs.iter().map(|it| it.package()).collect();
         let mut errors = package.unsupported();
         let dependencies = package.dependencies(&labs, &mut errors);
         let files = package.sources(&mut errors);
         if errors.is_empty() {
-            Ok(AnyCrate { lab: self.lab, files, dependencies, is_skeleton: false })
+            Ok(Crate { lab: self.lab, files, dependencies, is_skeleton: false })
         } else {
             let lines = errors.into_iter().map(|what| format!("`{}`: {what}", self.file));
             Err(lines.collect())
@@ -97,7 +93,7 @@ impl Found<'_> {
     }
 
     /// Returns whether the manifest names a lab as a dependency.
-    pub(crate) fn depends_on(&self, lab: AnyLab) -> bool {
+    pub(crate) fn depends_on(&self, lab: Lab) -> bool {
         self.manifest.get("dependencies").is_some_and(|it| it.get(lab.package()).is_some())
     }
 

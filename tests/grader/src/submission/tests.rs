@@ -13,12 +13,12 @@ const MANIFEST: &str =
 const LAB2: [(&str, &str); 2] = [("Cargo.toml", MANIFEST), ("src/lib.rs", "pub struct Raft;")];
 
 /// Reads a submission with these files.
-fn of(files: &[(&str, &str)]) -> Result<AnySubmission, Vec<String>> {
+fn of(files: &[(&str, &str)]) -> Result<Submission, Vec<String>> {
     let mut tree = Tree::default();
     for (name, text) in files {
         tree.add((*name).to_string(), text.as_bytes()).unwrap();
     }
-    AnySubmission::of("ann".to_string(), &tree, &Selection::default())
+    Submission::of("ann".to_string(), &tree, &Selection::default())
 }
 
 /// Returns the errors about lab 2 with this manifest and these other files.
@@ -29,11 +29,11 @@ fn errors_of(manifest: &str, others: &[(&str, &str)]) -> String {
 }
 
 /// Reads a submission from a file with this name and content.
-fn read(name: &str, content: &[u8]) -> Result<AnySubmission, Vec<String>> {
+fn read(name: &str, content: &[u8]) -> Result<Submission, Vec<String>> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join(name);
     fs::write(&path, content).unwrap();
-    AnySubmission::read(&path)
+    read_all(&path)
 }
 
 fn zipped(files: &[(&str, impl AsRef<[u8]>)]) -> Vec<u8> {
@@ -65,21 +65,21 @@ fn gzipped(content: &[u8]) -> Vec<u8> {
     gz.finish().unwrap()
 }
 
+fn read_all(path: &Path) -> Result<Submission, Vec<String>> {
+    Submission::read_from(&Source::whole(path), &Selection::default())
+}
+
 #[test]
 fn the_skeletons_can_be_read() {
     let labs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/labs");
-    for lab in AnyLab::all() {
-        let read = AnySubmission::read(&labs.join(lab.package())).unwrap();
+    for lab in Lab::all() {
+        let read = read_all(&labs.join(lab.package())).unwrap();
         assert_eq!(read.name, lab.package());
         let [it] = &read.crates[..] else { panic!("{read:?}") };
         assert_eq!(it.lab, lab);
         assert!(it.files.contains_key("src/lib.rs") && !it.files.contains_key("src/main.rs"));
         assert!(it.dependencies.contains("lab") && it.dependencies.contains("serde"));
     }
-    let all = Submission::read(&labs).unwrap();
-    assert_eq!(all.crates.iter().map(|it| it.lab).collect::<Vec<_>>(), Lab::ALL);
-    let error = Submission::read(&labs.join("rsm")).unwrap_err();
-    assert_eq!(error, ["no numbered lab found, only `rsm`"]);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn every_format_gives_the_same_submission() {
     packed.push(("x/lab/.git/HEAD", b"main"));
     packed.push(("x/lab/notes.md", b"\xff"));
     let tar = tarred(&packed);
-    let expected = AnySubmission { name: "ann".to_string(), ..of(&LAB2).unwrap() };
+    let expected = Submission { name: "ann".to_string(), ..of(&LAB2).unwrap() };
     assert_eq!(read("ann.zip", &zipped(&packed)).unwrap(), expected);
     assert_eq!(read("ann.tar", &tar).unwrap(), expected);
     assert_eq!(read("ann.tar.gz", &gzipped(&tar)).unwrap(), expected);
@@ -164,7 +164,7 @@ fn links_in_folders_are_ignored() {
         |to: &str, from: &str| std::os::unix::fs::symlink(folder.path().join(to), lab.join(from));
     link("secret.rs", "src/secret.rs").unwrap();
     link("lab/src", "src/again").unwrap();
-    let read = AnySubmission::read(&lab).unwrap();
+    let read = read_all(&lab).unwrap();
     assert_eq!(read.crates[0].files.keys().collect::<Vec<_>>(), ["src/lib.rs"]);
 }
 
@@ -214,10 +214,7 @@ fn errors_name_the_problem() {
     }
     let errors = read("a.rar", b"").unwrap_err();
     assert_eq!(errors, ["`a.rar` isn't a folder, .zip, .tar, .tar.gz or .tgz"]);
-    assert!(
-        AnySubmission::read(Path::new("/nowhere")).unwrap_err()[0]
-            .contains("can't read `/nowhere`")
-    );
+    assert!(read_all(Path::new("/nowhere")).unwrap_err()[0].contains("can't read `/nowhere`"));
     let errors = of(&[("Cargo.toml", "[package\n")]).unwrap_err();
     assert!(errors[0].starts_with("`Cargo.toml` isn't a valid manifest"), "{errors:?}");
     let twice = tarred(&[LAB2[0], LAB2[1], LAB2[1]]);
@@ -298,7 +295,7 @@ fn unsupported_settings_are_refused() {
 
 #[test]
 fn a_lab_can_depend_on_an_earlier_one() {
-    assert!(AnyLab::all().map(AnyLab::package).eq(admission::LABS));
+    assert!(Lab::all().map(Lab::package).eq(admission::LABS));
     let lab3 = "[package]\nname = \"lab3\"\n[dependencies]\nlab2 = { path = \"../lab2\" }\n\
                 [dev-dependencies]\nproptest = \"1\"\n[features]\nx = []\n[profile.dev]\nopt-level = 1";
     let read = of(&[
@@ -311,8 +308,8 @@ fn a_lab_can_depend_on_an_earlier_one() {
     assert_eq!(read.crates[1].dependencies, BTreeSet::from(["lab2".to_string()]));
 }
 
-fn labs_of(source: &Source, selection: &Selection) -> Result<Vec<AnyLab>, Vec<String>> {
-    let read = AnySubmission::read_from(source, selection)?;
+fn labs_of(source: &Source, selection: &Selection) -> Result<Vec<Lab>, Vec<String>> {
+    let read = Submission::read_from(source, selection)?;
     Ok(read.crates.iter().filter(|it| !it.is_skeleton).map(|it| it.lab).collect())
 }
 
@@ -321,10 +318,10 @@ fn only_begun_labs_count_and_their_sources_are_enough() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let selection = Selection::new(&root, Parts::all()).unwrap();
     assert!(labs_of(&Source::whole(&root), &selection).unwrap_err()[0].contains("no lab is begun"));
-    for lab in AnyLab::all() {
+    for lab in Lab::all() {
         // Only `src` of each lab is there, with the line ends of Windows.
         let folder = tempfile::tempdir().unwrap();
-        for other in AnyLab::all() {
+        for other in Lab::all() {
             let files = handout::skeleton(&root, other.package(), |_| false).unwrap();
             for (name, bytes) in files.iter().filter(|(name, _)| name.starts_with("src/")) {
                 let path = folder.path().join(other.package()).join(name);
@@ -336,14 +333,14 @@ fn only_begun_labs_count_and_their_sources_are_enough() {
         }
         let source = Source::whole(folder.path());
         assert_eq!(labs_of(&source, &selection), Ok(vec![lab]));
-        let read = AnySubmission::read_from(&source, &selection).unwrap();
+        let read = Submission::read_from(&source, &selection).unwrap();
         let own = read
             .crates
             .last()
             .unwrap()
             .dependencies
             .iter()
-            .filter(|it| AnyLab::of_package(it).is_some());
+            .filter(|it| Lab::of_package(it).is_some());
         let bases = handout::LABS.iter().find(|it| it.0 == lab.package()).unwrap().1;
         assert_eq!(own.collect::<Vec<_>>(), bases, "{lab:?}");
     }
@@ -377,7 +374,7 @@ fn exports_of_platforms_have_a_submission_for_each_student() {
         let students = class::students(&path(export), &path("export/grades")).unwrap();
         assert!(class::is_class(&students));
         let files = |it: &Source| {
-            AnySubmission::read_from(it, &Selection::default())
+            Submission::read_from(it, &Selection::default())
                 .map_or(0, |it| it.crates[0].files.len())
         };
         let found: Vec<_> = students.iter().map(|it| (it.name.as_str(), files(it))).collect();

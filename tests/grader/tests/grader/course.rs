@@ -11,7 +11,7 @@ use std::process::Command;
 fn hand_out(folder: &Path, labs: &str, given: &str) {
     let [labs, given] =
         [labs, given].map(|it| it.split_whitespace().map(String::from).collect::<Vec<_>>());
-    handout::write(&root(), &Course::new(&labs, &given).unwrap(), folder).unwrap();
+    handout::write(&root(), &Course::new(&labs, &given).unwrap(), folder, None).unwrap();
 }
 
 /// Runs cargo in a lab of a hand-out. Returns whether it has succeeded, and what it has said.

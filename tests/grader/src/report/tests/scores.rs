@@ -18,13 +18,13 @@ fn late(days: u64) -> Scored {
 
 fn for_student(result: &Scored, hidden: Visibility) -> BTreeMap<String, String> {
     let folder = tempfile::tempdir().unwrap();
-    report::write_scored(folder.path(), result, hidden).unwrap();
+    write_scored(folder.path(), result, hidden).unwrap();
     files(folder.path())
 }
 
 fn for_teacher(result: Scored) -> BTreeMap<String, String> {
     let folder = tempfile::tempdir().unwrap();
-    report::write_summary(folder.path(), &[result], &Extras::default()).unwrap();
+    write_summary(folder.path(), &[result], &Extras::default()).unwrap();
     files(folder.path())
 }
 
@@ -67,7 +67,7 @@ fn the_summary_links_to_the_folder_and_marks_safety_violations() {
 
 #[test]
 fn only_the_teacher_gets_the_details_of_hidden_seeds() {
-    let result = Scored::plain(&everything());
+    let result = plain(&everything());
     assert!(report::hidden::text(&result.grade).unwrap().contains(SECRET));
     let mut texts: Vec<String> =
         for_student(&result, Visibility::AfterDueDate).into_values().collect();
@@ -78,8 +78,8 @@ fn only_the_teacher_gets_the_details_of_hidden_seeds() {
 
 #[test]
 fn the_visible_results_in_gradescope_do_not_depend_on_hidden_seeds() {
-    let visible = |grade: &AnyGrade| {
-        let files = for_student(&Scored::plain(grade), Visibility::AfterDueDate);
+    let visible = |grade: &Grade| {
+        let files = for_student(&plain(grade), Visibility::AfterDueDate);
         let results: Value = serde_json::from_str(&files["results.json"]).unwrap();
         let mut tests = results["tests"].as_array().unwrap().clone();
         assert_eq!(tests.last().unwrap()["visibility"], "after_due_date");
@@ -94,28 +94,28 @@ fn the_visible_results_in_gradescope_do_not_depend_on_hidden_seeds() {
 }
 
 /// Returns a grade with 95 of 100 points in lab 2, where one run fails, and 100 in lab 3.
-fn nearly_perfect(failure: RunFailure) -> AnyGrade {
+fn nearly_perfect(failure: RunFailure) -> Grade {
     let mut failed = scenario("one_2b", "", 30, 5);
     (failed.passed, failed.failures) = (29, vec![failure]);
     let labs = vec![
-        AnyLabGrade { lab: AnyLab::Lab2, scenarios: vec![scenario("one_2a", "", 70, 5), failed] },
-        AnyLabGrade { lab: AnyLab::Lab3, scenarios: vec![scenario("one_3a", "", 100, 5)] },
+        LabGrade { lab: Lab::Lab2, scenarios: vec![scenario("one_2a", "", 70, 5), failed] },
+        LabGrade { lab: Lab::Lab3, scenarios: vec![scenario("one_3a", "", 100, 5)] },
     ];
-    AnyGrade { labs, ..everything() }
+    Grade { labs, ..everything() }
 }
 
-fn corrupting() -> AnyGrade {
+fn corrupting() -> Grade {
     nearly_perfect(hidden(8, Reason::of_property("log matching")))
 }
 
-fn capped(percent: u64, grade: AnyGrade) -> Scored {
+fn capped(percent: u64, grade: Grade) -> Scored {
     let scoring = Scoring { safety_cap: Some(percent), ..Scoring::default() };
     scoring.apply("folder", grade, HandIn::default())
 }
 
 #[test]
 fn the_cap_lowers_only_the_lab_that_violates_safety() {
-    assert_eq!(Scored::plain(&corrupting()).score.credit(), 17_000);
+    assert_eq!(plain(&corrupting()).score.credit(), 17_000);
     for (percent, credit) in [(0, 10_000), (70, 17_000), (99, 19_500)] {
         let score = capped(percent, corrupting()).score;
         assert_eq!((score.credit(), score.points()), (credit, 20_000));
@@ -195,7 +195,7 @@ fn sum(array: &Value, field: &str) -> i64 {
 
 #[test]
 fn the_parts_and_scenarios_of_each_report_add_up_to_the_capped_points() {
-    let result = Scored::plain(&corrupting());
+    let result = plain(&corrupting());
     let files = for_student(&result, Visibility::AfterDueDate);
     let json = |name: &str| serde_json::from_str::<Value>(&files[name]).unwrap();
     assert_eq!(sum(&json("results.json")["tests"], "score"), 17_000);
@@ -227,7 +227,7 @@ fn a_scenario_without_points_caps_its_lab() {
     let mut grade = corrupting();
     grade.labs.truncate(1);
     grade.labs[0].scenarios[1].points = 0;
-    assert_eq!(Scored::plain(&grade).score.by_part(), "2A 49.00 of 70");
+    assert_eq!(plain(&grade).score.by_part(), "2A 49.00 of 70");
 }
 
 #[cfg(unix)]
@@ -243,10 +243,10 @@ fn other_users_can_read_no_report() {
         fs::set_permissions(path(file), PermissionsExt::from_mode(0o644)).unwrap();
     }
     let saved = crate::saved_grades::SavedGrades::open(out.path(), &path("grades.csv"), false);
-    saved.unwrap().save_any("folder", 0, &result.grade).unwrap();
-    report::write_scored(&path("folder"), &result, Visibility::Visible).unwrap();
+    saved.unwrap().save("folder", 0, &result.grade).unwrap();
+    write_scored(&path("folder"), &result, Visibility::Visible).unwrap();
     report::write_hidden(out.path(), &result).unwrap();
-    report::write_summary(out.path(), &[result], &Extras::default()).unwrap();
+    write_summary(out.path(), &[result], &Extras::default()).unwrap();
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(&path(".kept")), 0o700);
     let entries = ["", ".kept", "folder"].map(|it| fs::read_dir(path(it)).unwrap());

@@ -15,7 +15,7 @@ fn graded(files: &[(&str, Vec<u8>)]) -> Vec<(Source, String)> {
     fs::write(&path, zipped(files)).unwrap();
     let students = class::students(&path, Path::new("grades")).unwrap();
     assert!(class::is_class(&students));
-    let text = |source: &Source| match AnySubmission::read_from(source, &Selection::default()) {
+    let text = |source: &Source| match Submission::read_from(source, &Selection::default()) {
         Ok(read) => read.crates[0].files["src/lib.rs"].clone() + &read.remarks.concat(),
         Err(why) => why.concat(),
     };
@@ -117,7 +117,7 @@ fn an_export_of_gradescope_is_a_class_even_with_one_readable_submission() {
 fn a_lone_source_only_has_to_name_the_trait() {
     let unfinished = "use lab::raft::Consensus;";
     let alone = read("a.zip", &zipped(&[("lib.rs", unfinished)])).unwrap();
-    assert_eq!(alone.crates[0].lab, AnyLab::Lab2);
+    assert_eq!(alone.crates[0].lab, Lab::Lab2);
     let files = [("new/lib.rs", "impl Consensus for Raft {}"), ("old/lib.rs", unfinished)];
     assert_eq!(read("a.zip", &zipped(&files)).unwrap().crates.len(), 1);
 }
