@@ -102,9 +102,8 @@ fn boot_raft(cx: &mut Cx<'_>, peers: &[NodeId], setup: &Setup) -> Node {
     Node::raft(cx, |cx| Server::boot(cx, peers, setup))
 }
 
-/// Returns the cases of a solution, each with its part in the default numbering. Also returns why
-/// others are left out.
-pub(crate) fn cases(solution: &'static Solution) -> (Vec<(Case, &'static str)>, Vec<String>) {
+/// Returns the cases of a solution, and why others are left out.
+pub(crate) fn cases(solution: &'static Solution) -> (Vec<Case>, Vec<String>) {
     let (year, no_snapshots) = match &solution.source {
         Source::Go(course) => (course.year, course.obstacle_to_snapshots()),
         Source::Command(_) => (2023, None),
@@ -137,7 +136,9 @@ pub(crate) fn cases(solution: &'static Solution) -> (Vec<(Case, &'static str)>, 
                 no_snapshots.is_some() && (part == "2d" || name == "stale_snapshot_2x");
             if Lab::of_part(part) == lab && !UNFAIR.contains(&name) && !lacks_snapshots {
                 let case = if part == "2x" { extra } else { base };
-                cases.push((wrap(case.clone(), solution, year), part));
+                let mut case = wrap(case.clone(), solution, year);
+                case.default_part = part;
+                cases.push(case);
             }
         }
         if lab == Lab::Raft {

@@ -5,7 +5,7 @@ use crate::course::{Course, Lab};
 use crate::solution::{Solution, Source};
 use lab::cli::{BAD_USE, Console, main_with};
 use scenarios::catalogue::Case;
-use scenarios::internal::{default_part, foreign_catalogue};
+use scenarios::catalogue::{Catalogue, Origin};
 use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal};
 use std::sync::OnceLock;
@@ -59,9 +59,10 @@ fn run(mut words: Vec<OsString>, console: &mut Console<'_>) -> Result<u8, String
     if cases.is_empty() && !wants_help {
         return Err(obstacles.concat());
     }
-    let catalogue = foreign_catalogue(cases, |case| {
+    let mut catalogue = Catalogue::new(cases);
+    catalogue.origin = Origin::Foreign(|case| {
         let solution = SOLUTION.get().expect("it is set before its cases");
-        solution.program(Lab::of_part(default_part(case))).map(drop)
+        solution.program(Lab::of_part(case.default_part)).map(drop)
     });
     // A user who has named one part or scenario doesn't ask for the others.
     let named = words.iter().skip(1).take_while(|it| !it.to_string_lossy().starts_with('-'));

@@ -22,13 +22,8 @@ use std::path::Path;
 pub type Files = BTreeMap<String, Vec<u8>>;
 
 /// Writes or extends the hand-out in `folder`. `root` is this repository.
-pub fn write(root: &Path, course: &Course, folder: &Path) -> Result<Written, String> {
-    write_with_cap(root, course, folder, None)
-}
-
-/// Does the same, and sets the safety cap. With `None`, a hand-out keeps the cap that it has, and
-/// otherwise gets 70%.
-pub fn write_with_cap(
+/// Without a `cap`, a hand-out keeps the safety cap that it has, and a new one gets 70%.
+pub fn write(
     root: &Path,
     course: &Course,
     folder: &Path,

@@ -51,7 +51,7 @@ fn run(Arguments { folder, year, mut labs, give, safety_cap }: Arguments) -> Res
         course.labs.insert(0, "lab0".into());
     }
     let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
-    let written = handout::write_with_cap(root, &course, &folder, safety_cap)?;
+    let written = handout::write(root, &course, &folder, safety_cap)?;
     println!(
         "{} has the labs {}; files written: {}",
         folder.display(),

@@ -64,7 +64,7 @@ fn a_hand_out_runs_the_students_own_master_and_groups() {
 fn lab_4b_comes_with_the_cluster_without_lab_3() {
     let folder = tempfile::tempdir().unwrap();
     let course = Course::new(&["lab4b".into()], &["lab2".into(), "lab4a".into()]).unwrap();
-    handout::write(&root(), &course, folder.path()).unwrap();
+    handout::write(&root(), &course, folder.path(), None).unwrap();
     for file in ["labrpc/runtime/src/lib.rs", "tests/lab/src/cluster/admin.rs"] {
         assert!(folder.path().join(file).exists(), "{file}");
     }

@@ -44,7 +44,8 @@ impl Student {
         if lab.exists() {
             fs::remove_dir_all(&lab).unwrap();
         }
-        handout::write(&root(), &Course::new(&["lab2".into()], &[]).unwrap(), &folder).unwrap();
+        handout::write(&root(), &Course::new(&["lab2".into()], &[]).unwrap(), &folder, None)
+            .unwrap();
         assert!(!folder.join("raft/src/raft.rs").exists());
         Self { lab, _hand_out_lock: lock }
     }

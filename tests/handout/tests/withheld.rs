@@ -147,7 +147,7 @@ fn no_hand_out_has_withheld_code() {
     let mut searched = BTreeSet::new();
     for course in courses() {
         let folder = tempfile::tempdir().unwrap();
-        handout::write(&root(), &course, folder.path()).unwrap();
+        handout::write(&root(), &course, folder.path(), None).unwrap();
         let permitted = permitted(&course);
         for (path, text) in texts(folder.path()) {
             if searched.insert((text.clone(), permitted.clone())) {

@@ -109,7 +109,7 @@ impl<M: Model> ClientHistory<M> {
     }
 
     /// Records that an operation begins. Returns its id, and its place among all operations.
-    pub(crate) fn begin(
+    pub fn begin(
         &mut self,
         client: u64,
         node: NodeId,
@@ -121,7 +121,7 @@ impl<M: Model> ClientHistory<M> {
     }
 
     /// Records the reply to an operation.
-    pub(crate) fn end(&mut self, (id, index): (OperationId, usize), now: SimTime, reply: M::Ret) {
+    pub fn end(&mut self, (id, index): (OperationId, usize), now: SimTime, reply: M::Ret) {
         self.times[index].ended = Some(now);
         self.history.finish(id, reply);
     }
@@ -179,15 +179,6 @@ impl<M: Model> ClientHistory<M> {
             }
             Verdict::Undecided(undecided) => Err(Failure::undecided(&undecided)),
         }
-    }
-
-    /// Lists the clients that are waiting for a reply, starting with the one that has waited
-    /// longest. Returns `None` if no client is waiting.
-    pub fn waiting(&self) -> Option<String>
-    where
-        M::Op: Debug,
-    {
-        list_waiters(self.waiters(), None)
     }
 
     /// Describes the operation that has been open for the longest time, if that is seconds.

@@ -3,10 +3,9 @@
 //!
 //! | user | what it needs |
 //! |---|---|
-//! | `playground` | [`clients`], to drive clients without a script |
 //! | `golab` | [`Foreign`], [`note_at_end`] |
-//! | `lab` | [`has_stopped`], [`read_printed_with`] |
-//! | `scenarios` | [`add_note`], [`names`], [`run_and_examine`], [`UNDECIDED`], [`will_stop`] |
+//! | `lab` | [`read_printed_with`] |
+//! | `scenarios` | [`add_note`], [`names`], [`run_and_examine`], [`UNDECIDED`] |
 //! | `scenarios`, with the feature `lab2` | `ManualCluster` |
 //! | `lab`, with the feature `play` | `ManualCluster`, and its `Listener` |
 
@@ -19,7 +18,6 @@ pub use crate::story::names;
 
 use crate::node::AnyMessage;
 use crate::simulation::Simulation;
-use crate::simulation::progress::ProgressCounter;
 use labrpc::{Codec, Event, Record, Wire};
 use raft::Index;
 use std::any::Any;
@@ -62,26 +60,6 @@ pub fn add_note(trace: &mut Vec<Record>, note: Record) {
     }
 }
 
-/// Returns the bytes that a message has on the network.
-pub fn encoded(message: &AnyMessage) -> Vec<u8> {
-    message.encoded()
-}
-
-/// Raises the limit on a run's simulated time, and that on its steps with it.
-pub fn add_time(simulation: &mut Simulation, time: std::time::Duration) {
-    simulation.add_time(time);
-}
-
-/// Returns whether a run with this counter is stopped where an earlier run has hung.
-pub fn will_stop(progress: &ProgressCounter) -> bool {
-    progress.stop.is_some()
-}
-
-/// Returns whether a run with this counter has been stopped there.
-pub fn has_stopped(progress: &ProgressCounter) -> bool {
-    progress.has_stopped()
-}
-
 /// The replica in a server of this workspace's store, which labs don't compile.
 pub trait AnyStoreReplica: Any {
     /// Returns the last entry of a snapshot, while the replica has the state of that snapshot.
@@ -89,43 +67,4 @@ pub trait AnyStoreReplica: Any {
 
     /// Returns all that must be the same in replicas that have applied the same entries.
     fn state(&self) -> Vec<u8>;
-}
-
-/// Starts the operations of clients one by one, and records them.
-pub mod clients {
-    use crate::client_history::ClientHistory;
-    use crate::node::{Cx, Node};
-    use labrpc::{NodeId, SimTime};
-    use linearizability::{Kv, KvOp, OperationId};
-
-    /// Lets a client of a key/value store start an operation.
-    pub fn start_kv(client: &mut Node, cx: &mut Cx<'_>, op: KvOp) {
-        client.start_kv(cx, op);
-    }
-
-    /// Returns the reply that a client of a key/value store has got.
-    pub fn kv_reply(client: &Node) -> Option<String> {
-        client.kv_reply()
-    }
-
-    /// Records that an operation begins. Returns its id, and its place among all operations.
-    pub fn record_call(
-        history: &mut ClientHistory<Kv>,
-        client: u64,
-        node: NodeId,
-        now: SimTime,
-        op: KvOp,
-    ) -> (OperationId, usize) {
-        history.begin(client, node, now, op)
-    }
-
-    /// Records the reply to an operation.
-    pub fn record_reply(
-        history: &mut ClientHistory<Kv>,
-        call: (OperationId, usize),
-        now: SimTime,
-        reply: String,
-    ) {
-        history.end(call, now, reply);
-    }
 }

@@ -137,17 +137,13 @@ pub trait Monitor {
     fn after(&mut self, step: &Step<'_>) -> Outcome;
 }
 
-/// Creates the monitors of a cluster with this number of servers.
-pub fn all(servers: usize) -> Vec<Box<dyn Monitor>> {
-    all_for(servers, VoteWrite::AtOnce)
-}
-
 /// Creates the monitors that need no knowledge of logs.
 pub(crate) fn of_terms() -> Vec<Box<dyn Monitor>> {
     vec![Box::new(election_safety::ElectionSafety::default())]
 }
 
-pub(crate) fn all_for(servers: usize, vote_write: VoteWrite) -> Vec<Box<dyn Monitor>> {
+/// Creates the monitors of a cluster with this number of servers.
+pub(crate) fn all(servers: usize, vote_write: VoteWrite) -> Vec<Box<dyn Monitor>> {
     vec![
         Box::new(election_safety::ElectionSafety::default()),
         Box::new(monotone::Monotone::new(servers, vote_write)),

@@ -19,7 +19,6 @@ use crate::{Failure, NOT_DETERMINISTIC, NOT_WRITTEN};
 
 /// What a failure proves about the code under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FailureKind {
     /// It can lose data or give a wrong answer. A course can cap the lab's points for this.
     Unsafe,
@@ -62,7 +61,6 @@ macro_rules! properties {
     ($(#[$doc:meta])* $kind:ident { $($(#[$about:meta])* $variant:ident = $name:literal,)* }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug)]
-        #[non_exhaustive]
         pub enum $kind {
             $(#[doc = concat!("`", $name, "`")] #[doc = ""] $(#[$about])* $variant,)*
         }

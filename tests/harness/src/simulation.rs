@@ -168,7 +168,7 @@ impl Simulation {
     }
 
     /// The extra time may be a fifth as busy as the limit on the rate allows.
-    pub(crate) fn add_time(&mut self, time: Duration) {
+    pub fn add_time(&mut self, time: Duration) {
         self.limits.time += time;
         self.limits.steps += time.as_secs() * self.limits.rate / 5;
     }

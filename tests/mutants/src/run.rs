@@ -5,7 +5,7 @@ use harness::kv_cluster::KvImpl;
 use harness::run::Options;
 use kvraft::rsm::Reads;
 use scenarios::catalogue::{Case, Catalogue};
-use scenarios::fuzz::{self, AnyCase, FuzzTarget};
+use scenarios::fuzz::{self, FuzzCase, FuzzTarget};
 use scenarios::suites;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -66,7 +66,7 @@ impl Subject {
             Self::Fuzz(subject) => {
                 let kv = if on_engine { KvImpl::engine() } else { KvImpl::reference() };
                 let catalogue = Catalogue::reference().with_fuzzing(FuzzTarget::Kv(kv));
-                let run = AnyCase::draw(*subject, seed).runner(&catalogue);
+                let run = FuzzCase::draw(*subject, seed).runner(&catalogue);
                 run.expect("the reference has all subjects")(&options)
             }
         };

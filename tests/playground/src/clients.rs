@@ -3,7 +3,6 @@
 use crate::action::CLIENTS;
 use harness::Failure;
 use harness::client_history::ClientHistory;
-use harness::internal::clients::{kv_reply, record_call, record_reply, start_kv};
 use harness::node::{Cx, Node};
 use harness::simulation::Simulation;
 use harness::simulation::state_history::ClientCall;
@@ -90,16 +89,16 @@ impl Clients {
         }
         let op = value.map_or_else(|| KvOp::get(key), |value| KvOp::put(key, value));
         let (number, now) = (self.history.operations().len() as u64, simulation.world().now());
-        client.waits_for = Some(record_call(&mut self.history, number, client.id, now, op.clone()));
-        simulation.act(|world| world.poke(client.id, |node, cx| start_kv(node, cx, op)));
+        client.waits_for = Some(self.history.begin(number, client.id, now, op.clone()));
+        simulation.act(|world| world.poke(client.id, |node, cx| node.start_kv(cx, op)));
     }
 
     /// Records the reply that a node has, if it is a client that waits for it. Fails if the history isn't linearizable.
     pub(crate) fn on_reply(&mut self, simulation: &mut Simulation, id: NodeId) {
-        let Some(reply) = simulation.world().node(id).and_then(kv_reply) else { return };
+        let Some(reply) = simulation.world().node(id).and_then(Node::kv_reply) else { return };
         let client = self.all.iter_mut().find(|it| it.id == id);
         let Some(call) = client.and_then(|it| it.waits_for.take()) else { return };
-        record_reply(&mut self.history, call, simulation.world().now(), reply);
+        self.history.end(call, simulation.world().now(), reply);
         let operations = self.history.operations();
         if self.is_undecided || !matches!(operations[call.1].op, KvOp::Get { .. }) {
             return;

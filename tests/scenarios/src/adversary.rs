@@ -28,7 +28,7 @@ mod tap;
 
 use crate::decided::{DECIDED_RUNS, PLANNED_RUNS};
 use executor::Executor;
-use harness::internal::{UNDECIDED, run_and_examine, will_stop};
+use harness::internal::{UNDECIDED, run_and_examine};
 use harness::property::{FailureKind, NoProgress, Rule, Skipped};
 use harness::run::{Options, Report, Testbed};
 use harness::scenario::Scenario;
@@ -109,7 +109,7 @@ pub(crate) fn run<C: Testbed>(
     };
     // Only the run that is shown needs a trace. But a run that hangs can't be repeated.
     let mut untraced = options.clone();
-    if !options.progress.as_ref().is_some_and(will_stop) {
+    if !options.progress.as_ref().is_some_and(|it| it.will_stop()) {
         (untraced.trace, untraced.record_states) = (Trace::off(), false);
     }
     let runner = |load, steps| run(load, steps, &untraced);

@@ -36,7 +36,7 @@ pub struct Case {
     /// The scenario.
     pub scenario: Scenario,
     /// The part in the default numbering, even if the scenario has the names of a later year.
-    pub(crate) default_part: &'static str,
+    pub default_part: &'static str,
     reads: Reads,
     is_graded: bool,
     describe: Describer,
@@ -181,9 +181,10 @@ pub struct Catalogue {
     fuzzing: BTreeMap<System, FuzzTarget>,
     solutions: BTreeMap<Topic, KvsrvImpl>,
     scale: Option<Measure>,
-    /// Only the reference has a server.
-    pub(crate) server: Option<MeasureServer>,
-    pub(crate) origin: Origin,
+    /// What measures the throughput of the real server, which only the reference has.
+    pub server: Option<MeasureServer>,
+    /// Where the solutions come from.
+    pub origin: Origin,
     program: String,
     test_seeds: Option<u64>,
     reads: Reads,
@@ -193,13 +194,14 @@ pub struct Catalogue {
 }
 
 /// Compiles what a case needs, or says why it can't.
-pub(crate) type Compile = fn(&Case) -> Result<(), String>;
+pub type Compile = fn(&Case) -> Result<(), String>;
 
 /// Where the solutions of a catalogue come from.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Origin {
+pub enum Origin {
+    /// They are in Rust.
     Crate,
-    #[cfg_attr(not(feature = "textbook"), allow(dead_code))]
+    /// They are those of the program `textbook`.
     Textbook,
     /// They are programs in another language.
     Foreign(Compile),
@@ -269,11 +271,6 @@ impl Catalogue {
     /// Returns the solution that the random cases of a topic test, if the catalogue has one.
     pub(crate) fn solution(&self, topic: Topic) -> Option<KvsrvImpl> {
         self.solutions.get(&topic).copied()
-    }
-
-    /// Runs a fuzzing case. Returns `None` if the catalogue can't fuzz the case's system.
-    pub fn run_fuzz_case(&self, case: &FuzzCase, options: &Options) -> Option<Report> {
-        self.fuzz_target(case.system).map(|target| target.run(case, options))
     }
 
     /// Adds the scenarios and systems of another catalogue.

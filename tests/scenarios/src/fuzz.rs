@@ -32,7 +32,7 @@ mod without_server;
 
 pub use json::InvalidCase;
 pub use kvsrv::Topic;
-pub use subject::{AnyCase, CaseRunner, Subject};
+pub use subject::{CaseRunner, Subject};
 
 #[cfg(feature = "reference")]
 use crate::store::fuzz::{groups, members, server};
@@ -107,6 +107,10 @@ impl fmt::Display for System {
 /// Nodes are numbered in this order: the servers of the cluster (in lab 4, of the shard master),
 /// the servers of each group, and the clients.
 ///
+/// For the real server, `clients` is the number of clients of each server, and `operations` that of
+/// all commands. For [`Subject::Groups`], `groups` doesn't count the first group, and `keys` is the
+/// number of keys that the store begins with. For [`Subject::Members`], `servers` counts addresses.
+///
 /// ```
 /// use scenarios::fuzz::{FuzzCase, System};
 /// let case = FuzzCase::draw(System::Raft, 17);
@@ -121,7 +125,12 @@ pub struct FuzzCase {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failure: Vec<String>,
     /// The system under test.
-    pub system: System,
+    #[serde(rename = "system")]
+    pub subject: Subject,
+    /// Whether the real server takes [steps during syncs](labrpc::Process::steps_during_sync). It
+    /// does in each drawn case.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub steps_during_sync: bool,
     /// The seed of all random choices that the other fields don't determine.
     pub seed: u64,
     /// The number of servers in each cluster.
@@ -205,7 +214,7 @@ impl FuzzCase {
     /// Returns the number of nodes in the phase with faults. The clients of a Raft are not nodes.
     pub(crate) fn nodes(&self) -> usize {
         self.servers * self.clusters()
-            + match self.system {
+            + match self.subject.system() {
                 System::Raft => 0,
                 System::Kv | System::ShardMaster => self.clients,
                 // One more client makes groups join and leave.
@@ -273,7 +282,7 @@ impl FuzzTarget {
     /// # Panics
     /// If the case is for another system.
     pub fn run(&self, case: &FuzzCase, options: &Options) -> Report {
-        assert_eq!(case.system, self.system(), "the case is for another system");
+        assert_eq!(case.subject.system(), self.system(), "the case is for another system");
         match *self {
             Self::Raft(raft) => raft::run(raft, case, options),
             Self::Kv(kv) => kv::run(kv, case, options),

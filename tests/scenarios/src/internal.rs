@@ -17,7 +17,7 @@ pub use crate::suites::generic::{check_appends, token};
 #[cfg(feature = "lab2")]
 pub use crate::suites::part_2x::real_networks::has_pre_vote;
 
-use crate::catalogue::{Case, Catalogue, Compile, Origin};
+use crate::catalogue::Catalogue;
 use crate::fuzz::{FuzzTarget, System};
 use crate::scale::Scale;
 use harness::Outcome;
@@ -34,43 +34,7 @@ pub const ADVERSARY_FACTOR: u32 = 5;
 /// second.
 pub type MeasureServer = fn(Scale, u64) -> Outcome<(usize, f64)>;
 
-/// Returns what measures the throughput of the real server, or `None` if the catalogue has none.
-pub fn scale_of_server(catalogue: &Catalogue) -> Option<MeasureServer> {
-    catalogue.server
-}
-
 /// Returns whether the catalogue tests a Raft that wasn't written for lab 2.
 pub fn has_outside_raft(catalogue: &Catalogue) -> bool {
     matches!(catalogue.fuzz_target(System::Raft), Some(FuzzTarget::Raft(raft)) if !raft.is_of_lab())
-}
-
-/// Returns whether this is the catalogue of the program `textbook`.
-pub fn is_textbook(catalogue: &Catalogue) -> bool {
-    matches!(catalogue.origin, Origin::Textbook)
-}
-
-/// Returns the catalogue of solutions in another language. Each case comes with the part that its
-/// scenario has in the default numbering.
-pub fn foreign_catalogue(cases: Vec<(Case, &'static str)>, compile: Compile) -> Catalogue {
-    let mut renamed = Vec::new();
-    for (mut case, default_part) in cases {
-        case.default_part = default_part;
-        renamed.push(case);
-    }
-    let mut catalogue = Catalogue::new(renamed);
-    catalogue.origin = Origin::Foreign(compile);
-    catalogue
-}
-
-/// Returns what compiles the solutions, if they are in another language.
-pub fn foreign_compiler(catalogue: &Catalogue) -> Option<Compile> {
-    match catalogue.origin {
-        Origin::Foreign(compile) => Some(compile),
-        Origin::Crate | Origin::Textbook => None,
-    }
-}
-
-/// Returns the part of a case in the default numbering.
-pub fn default_part(case: &Case) -> &'static str {
-    case.default_part
 }

@@ -69,7 +69,6 @@ impl Bounds {
 
 /// A rule that keeps writes from being lost, done twice, or refused without need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum Rule {
     /// A group installs a slot only if it has a higher number than the group knows
     InstallOnce,

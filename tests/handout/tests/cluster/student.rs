@@ -52,7 +52,7 @@ impl Student {
         }
         let course =
             Course::new(&["lab3", "lab4a", "lab4b"].map(String::from), &["lab2".into()]).unwrap();
-        let written = handout::write(&root(), &course, &folder).unwrap();
+        let written = handout::write(&root(), &course, &folder, None).unwrap();
         assert!(written.kept_files.is_empty(), "{} was edited: delete it", folder.display());
         Self {
             example,

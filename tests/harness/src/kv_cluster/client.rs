@@ -76,7 +76,7 @@ impl<C: KvTestbed> Script<C> {
 
 impl Node {
     /// Lets a client of a key/value store start an operation.
-    pub(crate) fn start_kv(&mut self, cx: &mut Cx<'_>, op: KvOp) {
+    pub fn start_kv(&mut self, cx: &mut Cx<'_>, op: KvOp) {
         let Self::KvClerk(clerk) = self else { unreachable!("{} is a client", cx.me) };
         let request = match op {
             KvOp::Get { key } => Op::Get { key },
@@ -87,7 +87,7 @@ impl Node {
     }
 
     /// Returns the reply that a client of a key/value store has got.
-    pub(crate) fn kv_reply(&self) -> Option<String> {
+    pub fn kv_reply(&self) -> Option<String> {
         let Self::KvClerk(clerk) = self else { return None };
         clerk.reply().map(str::to_string)
     }

@@ -56,7 +56,8 @@ impl AnyMessage {
         self.encoded().len()
     }
 
-    pub(crate) fn encoded(&self) -> Vec<u8> {
+    /// Returns the bytes that the message has on the network.
+    pub fn encoded(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.0.encode(&mut bytes);
         bytes

@@ -176,8 +176,11 @@ pub(crate) fn first_violation<M: Wire>(
     timeline: &Timeline<M>,
     servers: usize,
 ) -> Option<(NodeId, Failure)> {
-    let mut monitors =
-        Monitors { all: monitor::all(servers), committed: CommittedLog::default(), servers };
+    let mut monitors = Monitors {
+        all: monitor::all(servers, monitor::VoteWrite::AtOnce),
+        committed: CommittedLog::default(),
+        servers,
+    };
     let changes = |server: usize| {
         let changes =
             timeline.observers(NodeId::new(server as u16)).flat_map(|(zero, observer)| {

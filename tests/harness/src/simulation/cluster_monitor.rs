@@ -118,7 +118,7 @@ impl ClusterMonitor {
         let new = |id| Server { id, last: None, next_record: 0, applied, durable: None };
         Self {
             name: "servers".to_string(),
-            monitors: monitors.then(|| monitor::all(servers.len())),
+            monitors: monitors.then(|| monitor::all(servers.len(), VoteWrite::AtOnce)),
             servers: servers.into_iter().map(new).collect(),
             snapshots: (0, 0),
             committed: CommittedLog::default(),
@@ -136,7 +136,7 @@ impl ClusterMonitor {
     /// Creates the monitor of servers whose design is unknown.
     pub(super) fn of_any_design(servers: Vec<NodeId>, monitors: bool, seed: u64) -> Self {
         Self {
-            monitors: monitors.then(|| monitor::all_for(servers.len(), VoteWrite::MayBeLate)),
+            monitors: monitors.then(|| monitor::all(servers.len(), VoteWrite::MayBeLate)),
             unsaved_state: UnsavedState::IsSuspicious,
             ..Self::new(servers, monitors, seed)
         }

@@ -75,8 +75,13 @@ impl ProgressCounter {
         self.stop == Some(Position(calls))
     }
 
+    /// Returns whether the run is stopped where an earlier run has hung.
+    pub fn will_stop(&self) -> bool {
+        self.stop.is_some()
+    }
+
     /// Returns whether the run has reached the position at which it has to stop.
-    pub(crate) fn has_stopped(&self) -> bool {
+    pub fn has_stopped(&self) -> bool {
         self.stop.is_some_and(|Position(stop)| self.calls.load(Ordering::Relaxed) & !ENDED >= stop)
     }
 

@@ -15,7 +15,7 @@ use clap::Args;
 use harness::run::{Options, Report};
 use labrpc::{Fingerprint, Trace};
 use scenarios::catalogue::{Case, Catalogue};
-use scenarios::fuzz::{AnyCase, Subject};
+use scenarios::fuzz::{FuzzCase, Subject};
 use scenarios::suites::Scenario;
 use std::io;
 use std::sync::Arc;
@@ -180,7 +180,7 @@ fn fuzz_cases(catalogue: &Catalogue, subject: Subject) -> Case {
         scenario,
         Arc::new(|_| serde_json::Value::Null),
         Arc::new(move |seed, options| {
-            let run = AnyCase::draw_for(&catalogue, subject, seed).runner(&catalogue);
+            let run = FuzzCase::draw_for(&catalogue, subject, seed).runner(&catalogue);
             run.expect("the catalogue has this subject")(options)
         }),
     )

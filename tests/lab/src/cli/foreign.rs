@@ -3,8 +3,8 @@
 use super::toolkit::{Stop, bad};
 use super::{DEFAULT_DETERMINISM_SEEDS, DEFAULT_SEEDS};
 use clap::{Arg, Command};
+use scenarios::catalogue::Origin;
 use scenarios::catalogue::{Case, Catalogue};
-use scenarios::internal::foreign_compiler;
 use std::ffi::OsString;
 
 /// The commands and options that only solutions in Rust have.
@@ -20,12 +20,12 @@ failure can be replayed exactly.
 To test a Raft in another language, name its command: golab --program 'python3 raft.py' run";
 
 pub(crate) fn is_foreign(catalogue: &Catalogue) -> bool {
-    foreign_compiler(catalogue).is_some()
+    matches!(catalogue.origin, Origin::Foreign(_))
 }
 
 /// Compiles the solutions that these cases test.
 pub(crate) fn compile(catalogue: &Catalogue, cases: &[&Case]) -> Result<(), Stop> {
-    let Some(compile) = foreign_compiler(catalogue) else { return Ok(()) };
+    let Origin::Foreign(compile) = catalogue.origin else { return Ok(()) };
     cases.iter().try_for_each(|case| compile(case)).map_err(bad)
 }
 

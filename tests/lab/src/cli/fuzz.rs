@@ -17,7 +17,8 @@ use harness::run::Options;
 use report::{CampaignReport, ReportedFailure};
 use scenarios::catalogue::{Catalogue, nearest};
 use scenarios::fuzz::shrink::ATTEMPTS;
-use scenarios::fuzz::{AnyCase, FuzzCase, Subject};
+use scenarios::fuzz::shrink::shrink;
+use scenarios::fuzz::{FuzzCase, Subject};
 use shard::Shard;
 use std::collections::BTreeMap;
 use std::fs;
@@ -175,33 +176,33 @@ fn investigate(
     found: &Found,
     arguments: &Arguments,
     console: &mut Console<'_>,
-) -> Result<(AnyCase, PathBuf), Stop> {
-    let original = AnyCase::draw_for(catalogue, found.system, found.seed);
+) -> Result<(FuzzCase, PathBuf), Stop> {
+    let original = FuzzCase::draw_for(catalogue, found.system, found.seed);
     let bar = progress(None, console.progress);
     // An endless loop keeps a core busy, so the search ends at the first one.
     let shrinks = !arguments.no_shrink && found.failure.property != ENDLESS;
     let mut is_endless = false;
-    let fails = |case: &AnyCase| {
+    let fails = |case: &FuzzCase| {
         let run = TimedRun::of_fuzz_case(catalogue, case).filter(|_| !is_endless)?;
         let report = run.run(&Options::default(), STEP_TIMEOUT);
         bar.inc(1);
-        bar.set_message(format!("shrinking: {}", count(case.settings.faults.0.len(), "fault")));
+        bar.set_message(format!("shrinking: {}", count(case.faults.0.len(), "fault")));
         is_endless = watchdog::is_endless(&report);
         report.outcome.err()
     };
     writeln!(console.out, "\n{} with seed {} failed: {}", found.system, found.seed, found.failure)?;
     console.out.flush()?;
     let attempts = if shrinks { ATTEMPTS } else { 0 };
-    let shrunk = original.shrink(&found.failure, attempts, fails);
+    let shrunk = shrink(&original, &found.failure, attempts, fails);
     bar.finish_and_clear();
-    let (before, after) = (original.settings.faults.0.len(), shrunk.case.faults.0.len());
+    let (before, after) = (original.faults.0.len(), shrunk.case.faults.0.len());
     if shrinks {
         let (attempts, before) = (count(shrunk.attempts, "attempt"), count(before, "fault"));
         writeln!(console.out, "shrunk from {before} to {after}, in {attempts}:")?;
     }
     let failure = shrunk.failure.to_string().lines().map(str::to_string).collect();
-    let case = original.with_settings(shrunk.case);
-    let file = original.with_settings(FuzzCase { failure, ..case.settings.clone() }).to_json();
+    let case = shrunk.case;
+    let file = FuzzCase { failure, ..case.clone() }.to_json();
     let path = arguments.out.join(format!("fuzz-{}-{}.json", found.system, found.seed));
     fs::write(&path, format!("{file}\n")).map_err(|error| cannot_write(&path, &error))?;
     // The reason was printed above, unless shrinking has changed it.

@@ -6,7 +6,6 @@ use super::text::{WIDTH, count, wrap};
 use super::toolkit::{Console, Stop, WELL};
 use clap::Args;
 use scenarios::catalogue::{Case, Catalogue, about_part};
-use scenarios::internal::default_part;
 use scenarios::points;
 use serde::Serialize;
 use std::fmt::Write;
@@ -51,7 +50,7 @@ pub(crate) fn list(
         return Ok(WELL);
     }
     let is_graded = !is_foreign(&catalogue);
-    let heading = |case: &Case| (case.scenario.part, about_part(default_part(case)));
+    let heading = |case: &Case| (case.scenario.part, about_part(case.default_part));
     for part in cases.chunk_by(|a, b| heading(a) == heading(b)) {
         let (name, title) = heading(part[0]);
         let about = title.map(|about| format!(": {about}")).unwrap_or_default();

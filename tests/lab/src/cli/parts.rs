@@ -2,7 +2,7 @@
 
 use super::text::thousands;
 use scenarios::catalogue::{Case, about_part};
-use scenarios::internal::{default_part, part_in_year};
+use scenarios::internal::part_in_year;
 use std::fmt;
 
 /// The width of a default terminal.
@@ -34,7 +34,7 @@ impl PartTable {
         let scenario = &case.scenario;
         let part = self.year.and_then(|it| part_in_year(scenario, it)).unwrap_or(scenario.part);
         let part = if is_numbered(part) { part.to_uppercase() } else { part.to_string() };
-        let title = about_part(default_part(case)).unwrap_or_default();
+        let title = about_part(case.default_part).unwrap_or_default();
         let title = title.split_once(':').map_or(title, |(short, _)| short);
         let known = self.rows.iter().position(|row| row.part == part && row.title == title);
         let at = known.unwrap_or(self.rows.len());

@@ -25,7 +25,7 @@ use harness::viewer;
 use labrpc::{Event, Record, Trace};
 use linearizability::{DEFAULT_LIMIT, Kv, KvOperation, Verdict, check_kv, html, to_json_lines};
 use scenarios::catalogue::{Catalogue, NotOne};
-use scenarios::fuzz::AnyCase;
+use scenarios::fuzz::FuzzCase;
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -191,7 +191,7 @@ fn target(catalogue: &Catalogue, arguments: &Arguments) -> Result<(TimedRun, Str
     if Path::new(name).extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) {
         let text = fs::read_to_string(name)
             .map_err(|error| bad(format!("cannot read {name}: {error}")))?;
-        let case = AnyCase::from_json(&text)
+        let case = FuzzCase::from_json(&text)
             .map_err(|error| bad(format!("{name} is not a fuzz case: {error}")))?;
         if arguments.seed.is_some() {
             return Err(bad(format!("omit --seed: the seed is in {name}")));

@@ -12,8 +12,9 @@ use super::verdicts::VerdictTable;
 use super::{DEFAULT_SEEDS, admission, explain, foreign, limits};
 use clap::Args;
 use harness::run::Report;
+use scenarios::catalogue::Origin;
 use scenarios::catalogue::{Case, Catalogue};
-use scenarios::internal::{has_outside_raft, is_textbook};
+use scenarios::internal::has_outside_raft;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -138,7 +139,7 @@ pub(crate) fn run(
 }
 
 fn is_for_grader(catalogue: &Catalogue) -> bool {
-    !catalogue.is_reference() && !is_textbook(catalogue) && !foreign::is_foreign(catalogue)
+    !catalogue.is_reference() && matches!(catalogue.origin, Origin::Crate)
 }
 
 /// Checks the grader's rules on the sources, and prints the points.

@@ -7,7 +7,7 @@ use clap::{Args, value_parser};
 use harness::{Failure, Outcome};
 use kvraft::rsm::Reads;
 use scenarios::catalogue::Catalogue;
-use scenarios::internal::{MeasureServer, scale_of_server};
+use scenarios::internal::MeasureServer;
 use scenarios::scale::{
     Figures, LATENCY_SHARE, Latencies, Measure, SHARDS, Saturation, Scale, WORTH_DOUBLING,
 };
@@ -57,7 +57,7 @@ pub(crate) fn scale(
     )?;
     console.out.flush()?;
     let mut outcome = table(measure, scale, arguments, console)?;
-    if let (Ok(()), Some(server)) = (&outcome, scale_of_server(catalogue)) {
+    if let (Ok(()), Some(server)) = (&outcome, catalogue.server) {
         outcome = server_table(server, scale, arguments, console)?;
     }
     match outcome {

@@ -10,8 +10,9 @@ use harness::run::Options;
 use harness::viewer;
 use labrpc::{Event, Trace};
 use scenarios::catalogue::Catalogue;
+use scenarios::catalogue::Origin;
 use scenarios::fuzz::{FuzzTarget, System};
-use scenarios::internal::{DEVIATION, Deviations, MESSAGES, is_textbook, search_case};
+use scenarios::internal::{DEVIATION, Deviations, MESSAGES, search_case};
 use std::fs;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -105,7 +106,9 @@ fn target(catalogue: &Catalogue, arguments: &Arguments) -> Result<FuzzTarget, St
     let names = names.join(", ");
     match (&targets[..], &arguments.system) {
         ([target], _) => Ok(*target),
-        ([kv @ FuzzTarget::Kv(_), ..], None) if is_textbook(catalogue) => Ok(*kv),
+        ([kv @ FuzzTarget::Kv(_), ..], None) if matches!(catalogue.origin, Origin::Textbook) => {
+            Ok(*kv)
+        }
         _ if names.is_empty() => {
             Err(bad("`search` is for labs 3, 4A and 4B; use `fuzz`, or `run --seeds 100`".into()))
         }

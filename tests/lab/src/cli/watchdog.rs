@@ -8,13 +8,12 @@
 use super::explain::{LAST_RECORDS, ending};
 use super::toolkit::{Stop, bad};
 use crossbeam_channel::{Receiver, bounded, select, tick, unbounded};
-use harness::internal::has_stopped;
 use harness::run::{Options, Report};
 use harness::simulation::progress::{Position, ProgressCounter};
 use harness::{ENDLESS, Failure};
 use labrpc::Trace;
 use scenarios::catalogue::{Case, Catalogue};
-use scenarios::fuzz::AnyCase;
+use scenarios::fuzz::FuzzCase;
 use std::io;
 use std::ops::ControlFlow;
 use std::panic::{self, AssertUnwindSafe};
@@ -65,9 +64,9 @@ impl TimedRun {
     }
 
     /// Returns `None` if the catalogue can't fuzz the case's system.
-    pub(crate) fn of_fuzz_case(catalogue: &Catalogue, case: &AnyCase) -> Option<Self> {
+    pub(crate) fn of_fuzz_case(catalogue: &Catalogue, case: &FuzzCase) -> Option<Self> {
         let run = case.runner(catalogue)?;
-        Some(Self { empty: Report::empty(case.subject.scenario(), case.settings.seed), run })
+        Some(Self { empty: Report::empty(case.subject.scenario(), case.seed), run })
     }
 
     /// Makes the run. It fails with [`ENDLESS`] if a step takes longer than `timeout`.
@@ -101,7 +100,7 @@ impl TimedRun {
         let again = second.wait(timeout);
         (first.position() == place).then(|| match again {
             // A step that hangs while a failure is shrunk or examined doesn't replace that failure.
-            Ok(report) if report.outcome.is_err() && has_stopped(&second.progress) => report,
+            Ok(report) if report.outcome.is_err() && second.progress.has_stopped() => report,
             again => self.explain(again),
         })
     }

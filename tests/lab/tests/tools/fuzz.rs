@@ -6,7 +6,7 @@ use harness::run::Options;
 use lab::Catalogue;
 use lab::cli::{BAD_USE, FAILED, WELL};
 use scenarios::fuzz::shrink::shrink;
-use scenarios::fuzz::{AnyCase, FuzzCase, Subject, System};
+use scenarios::fuzz::{FuzzCase, Subject, System};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -28,7 +28,7 @@ fn read_json(path: &str) -> Value {
 #[test]
 fn the_reference_passes_and_a_case_is_deterministic() {
     let catalogue = Catalogue::reference();
-    let run = |case: &FuzzCase, options| catalogue.run_fuzz_case(case, &options).unwrap();
+    let run = |case: &FuzzCase, options| case.runner(&catalogue).unwrap()(&options);
     for system in System::ALL {
         for seed in 0..2 {
             let case = FuzzCase::draw(system, seed);
@@ -187,10 +187,8 @@ fn a_failing_case_is_shrunk_and_can_be_replayed() {
 /// The case fails because its clients get no time to recover.
 #[test]
 fn a_failing_case_of_the_server_can_be_replayed() {
-    let case = AnyCase::draw(Subject::Server, 3);
-    let hasty = |case: &AnyCase| {
-        case.with_settings(FuzzCase { recovery_limit_ms: 0, ..case.settings.clone() })
-    };
+    let case = FuzzCase::draw(Subject::Server, 3);
+    let hasty = |case: &FuzzCase| FuzzCase { recovery_limit_ms: 0, ..case.clone() };
     let folder = tempfile::tempdir().unwrap();
     let file = path_in(&folder, "case.json");
     fs::write(&file, case.to_json()).unwrap();
@@ -200,12 +198,12 @@ fn a_failing_case_of_the_server_can_be_replayed() {
     assert_eq!(status, FAILED, "{out}");
     assert!(out.contains("server with seed 3: FAILED") && out.contains("progress"), "{out}");
 
-    let run = |case: &AnyCase| {
+    let run = |case: &FuzzCase| {
         case.runner(&Catalogue::reference()).unwrap()(&Options::default()).outcome.err()
     };
     let case = hasty(&case);
-    let shrunk = case.shrink(&run(&case).unwrap(), 200, run);
-    assert!(shrunk.case.faults.0.is_empty(), "{}", case.with_settings(shrunk.case).to_json());
+    let shrunk = shrink(&case, &run(&case).unwrap(), 200, run);
+    assert!(shrunk.case.faults.0.is_empty(), "{}", shrunk.case.to_json());
 }
 
 /// Cases after the first failing one don't count, even if other threads have run them.
@@ -234,8 +232,7 @@ fn a_campaign_ends_at_the_lowest_failing_seed() {
 #[test]
 fn shrinking_keeps_the_failure() {
     let catalogue = Catalogue::of_raft::<ForgetfulRaft>();
-    let run =
-        |case: &FuzzCase| catalogue.run_fuzz_case(case, &Options::default()).unwrap().outcome.err();
+    let run = |case: &FuzzCase| case.runner(&catalogue).unwrap()(&Options::default()).outcome.err();
     let mut cases = (0..3_000).map(|seed| FuzzCase::draw(System::Raft, seed));
     let found = cases.find_map(|case| run(&case).map(|failure| (case, failure)));
     let (case, failure) = found.expect("the bug was not found");

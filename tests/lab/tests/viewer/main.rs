@@ -354,9 +354,7 @@ fn nothing_overlaps_in_a_narrow_window() {
 /// on the machine.
 #[test]
 fn a_hundred_thousand_events() {
-    let report = Catalogue::reference()
-        .run_fuzz_case(&big_case(), &options())
-        .expect("the reference has a store");
+    let report = big_case().runner(&Catalogue::reference()).expect("it has a store")(&options());
     let events = report.trace.len();
     assert!(events >= 100_000, "{events}");
     let mut open = open(&report);

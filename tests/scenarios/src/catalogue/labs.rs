@@ -283,7 +283,7 @@ mod reference {
         /// use harness::run::Options;
         /// use scenarios::fuzz::{FuzzCase, FuzzTarget, System};
         /// let case = FuzzCase::draw(System::Raft, 3);
-        /// let report = FuzzTarget::reference(case.system).run(&case, &Options::default());
+        /// let report = FuzzTarget::reference(System::Raft).run(&case, &Options::default());
         /// assert!(report.outcome.is_ok());
         /// ```
         pub fn reference(system: System) -> Self {

@@ -34,7 +34,7 @@ pub(crate) const LINK_FAULTS: [FaultKind; 5] = [
 
 impl FuzzCase {
     /// Draws a random case. The same seed gives the same case.
-    pub fn draw(system: System, seed: u64) -> Self {
+    pub(super) fn draw_for_lab(system: System, seed: u64) -> Self {
         let rng = &mut Rng::stream(seed, [3, system as u64, 0]);
         let mut case = Self::without_faults(system, seed, rng);
         let mut faults = Vec::new();
@@ -109,7 +109,8 @@ impl FuzzCase {
         let check_quorum = rng.chance(1, 2);
         Self {
             failure: Vec::new(),
-            system,
+            subject: system.into(),
+            steps_during_sync: false,
             seed,
             servers: pick(rng, servers),
             groups: rng.between(groups) as usize,

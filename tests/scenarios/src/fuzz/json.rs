@@ -1,7 +1,7 @@
 //! The file format of a [`FuzzCase`]: JSON with one line per fault, to be read and edited by
 //! people.
 
-use super::{FuzzCase, System};
+use super::{FuzzCase, Subject, System};
 use labrpc::{Fault, Plan, World};
 use std::fmt;
 
@@ -28,7 +28,7 @@ impl FuzzCase {
     /// Checks for mistakes that people can make when they edit a file.
     fn check(&self) -> Result<(), InvalidCase> {
         let invalid = |why: String| Err(InvalidCase(why));
-        let (keys, groups) = match self.system {
+        let (keys, groups) = match self.subject.system() {
             System::Raft | System::ShardMaster => (0..=1000, 0..=0),
             System::Kv => (1..=1000, 0..=0),
             System::ShardKv => (1..=1000, 1..=20),
@@ -45,7 +45,7 @@ impl FuzzCase {
             ("recovery_limit_ms", phase(self.recovery_limit_ms), 0..=600_000),
         ] {
             if !range.contains(&value) {
-                let (system, least, most) = (self.system, range.start(), range.end());
+                let (system, least, most) = (self.subject, range.start(), range.end());
                 return invalid(format!(
                     "`{field}` is {value}, but must be {least} to {most} for {system}"
                 ));
@@ -74,7 +74,17 @@ impl FuzzCase {
                 ));
             }
         }
-        self.try_faults(nodes).map_err(InvalidCase)
+        self.try_faults(nodes).map_err(InvalidCase)?;
+        match self.subject {
+            subject if self.steps_during_sync && !subject.is_server() => {
+                invalid(format!("{subject} has no `steps_during_sync`: remove the field"))
+            }
+            Subject::Members if !self.lasting_faults.is_empty() => {
+                invalid("members has no `lasting_faults`: use `lose-disk`".into())
+            }
+            Subject::Kvsrv(topic) => topic.check(self).map_err(InvalidCase),
+            _ => Ok(()),
+        }
     }
 
     /// Applies all faults to nodes that do nothing, to find those that can't be applied or have no
@@ -102,13 +112,6 @@ impl FuzzCase {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidCase(pub(super) String);
-
-impl InvalidCase {
-    /// Replaces the name of the system.
-    pub(super) fn with_system(self, old: &str, new: &str) -> Self {
-        Self(self.0.replace(&format!(" for {old}"), &format!(" for {new}")))
-    }
-}
 
 impl fmt::Display for InvalidCase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -15,7 +15,7 @@ pub(crate) fn run(kv: KvImpl, case: &FuzzCase, options: &Options) -> Report {
     let cluster = |options: &Options| {
         KvCluster::new(kv, setup(case, options), case.seed, options.trace.clone())
     };
-    run_case(case.system.into(), case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
+    run_case(case.subject, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 pub(crate) fn setup(case: &FuzzCase, options: &Options) -> Setup {

@@ -21,7 +21,6 @@ use std::rc::Rc;
 
 /// The system that a lab in [`kvsrv`] builds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[non_exhaustive]
 pub enum Topic {
     /// A single server that does each operation once.
     Once,

@@ -22,7 +22,7 @@ pub(super) fn run(master: ShardImpl, case: &FuzzCase, options: &Options) -> Repo
     let cluster = |options: &Options| {
         ShardCluster::new(master, setup.clone(), case.seed, options.trace.clone())
     };
-    run_case(case.system.into(), case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
+    run_case(case.subject, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 pub(super) fn setup(case: &FuzzCase, options: &Options) -> Setup {

@@ -23,7 +23,7 @@ pub(super) fn run(raft: RaftImpl, case: &FuzzCase, options: &Options) -> Report 
     };
     let cluster =
         |options: &Options| RaftCluster::new(raft, setup.clone(), case.seed, options.trace.clone());
-    run_case(case.system.into(), case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
+    run_case(case.subject, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 async fn client(lab: RaftLab, case: FuzzCase, me: usize, stop: Rc<Cell<bool>>) {

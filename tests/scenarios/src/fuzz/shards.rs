@@ -23,9 +23,7 @@ pub(super) fn run(store: ShardImpl, case: &FuzzCase, options: &Options) -> Repor
     let cluster = |options: &Options| {
         ShardCluster::new(store, setup.clone(), case.seed, options.trace.clone())
     };
-    run_case(case.system.into(), case, options, cluster, |lab| {
-        Box::pin(script(lab, case.clone(), store))
-    })
+    run_case(case.subject, case, options, cluster, |lab| Box::pin(script(lab, case.clone(), store)))
 }
 
 /// Changes the configuration until told to stop. All groups may leave for a while, but a group

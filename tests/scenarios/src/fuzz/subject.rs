@@ -1,14 +1,10 @@
 //! Everything that can be fuzzed: the systems of the labs, and the real server.
 
-use super::json::InvalidCase;
-use super::shrink::{self, Shrunk};
 use super::{FuzzCase, System, Topic, events, groups, members, server, syncs};
 use crate::catalogue::Catalogue;
 use crate::suites::Scenario;
-use harness::Failure;
 use harness::run::{Options, Report};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use serde_json::Value;
 use std::fmt;
 use std::sync::Arc;
 
@@ -20,7 +16,6 @@ use std::sync::Arc;
 /// assert_eq!(Subject::Server.to_string(), "server");
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[non_exhaustive]
 pub enum Subject {
     /// A system of the labs.
     Lab(System),
@@ -75,7 +70,7 @@ impl Subject {
         Scenario { name: self.name(), ..self.system().scenario() }
     }
 
-    /// Returns the `system` in the settings of a case.
+    /// Returns the system of the labs that has the same nodes.
     pub(crate) fn system(self) -> System {
         match self {
             Self::Lab(system) => system,
@@ -88,7 +83,7 @@ impl Subject {
     }
 
     /// Returns whether this is the real server.
-    fn is_server(self) -> bool {
+    pub(super) fn is_server(self) -> bool {
         matches!(self, Self::Server | Self::Groups | Self::Members)
     }
 
@@ -130,53 +125,24 @@ impl<'de> Deserialize<'de> for Subject {
     }
 }
 
-/// The name of [`AnyCase::steps_during_sync`] in a file.
-const STEPS_DURING_SYNC: &str = "steps_during_sync";
-
 /// Runs a case with these options.
 pub type CaseRunner = Arc<dyn Fn(&Options) -> Report + Send + Sync>;
 
-/// A random case of any [`Subject`].
-///
-/// ```
-/// use scenarios::fuzz::{AnyCase, Subject};
-/// let case = AnyCase::draw(Subject::Server, 17);
-/// assert_eq!(AnyCase::from_json(&case.to_json()), Ok(case));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct AnyCase {
-    /// What is tested.
-    pub subject: Subject,
-    /// The settings of the run. For [`Subject::Server`], `clients` is the number of clients of each server, `operations`
-    /// that of all commands, and `system` has no meaning. The same holds for [`Subject::Groups`], where `groups` doesn't count the
-    /// first group, and `keys` is the number of keys that the store begins with. For [`Subject::Members`], `servers` counts addresses.
-    pub settings: FuzzCase,
-    /// Whether the real server takes [steps during syncs](labrpc::Process::steps_during_sync). It
-    /// does in each drawn case. In a file, the default is false.
-    pub steps_during_sync: bool,
-}
-
-impl From<FuzzCase> for AnyCase {
-    fn from(settings: FuzzCase) -> Self {
-        Self { subject: settings.system.into(), settings, steps_during_sync: false }
-    }
-}
-
-impl AnyCase {
+impl FuzzCase {
     /// Draws a random case. The same seed gives the same case.
-    pub fn draw(subject: Subject, seed: u64) -> Self {
-        let mut settings = match subject {
-            Subject::Lab(system) => FuzzCase::draw(system, seed),
+    pub fn draw(subject: impl Into<Subject>, seed: u64) -> Self {
+        let subject = subject.into();
+        let mut case = match subject {
+            Subject::Lab(system) => Self::draw_for_lab(system, seed),
             Subject::Server => server::draw(seed),
             Subject::Groups => groups::draw(seed),
             Subject::Members => members::draw(seed),
             Subject::Kvsrv(topic) => topic.draw(seed),
         };
         if subject.is_server() {
-            syncs::add_slow_disks(&mut settings);
+            syncs::add_slow_disks(&mut case);
         }
-        Self { subject, settings, steps_during_sync: subject.is_server() }
+        Self { subject, steps_during_sync: subject.is_server(), ..case }
     }
 
     /// Draws a random case for the solutions of a catalogue.
@@ -187,61 +153,14 @@ impl AnyCase {
     pub fn draw_for(catalogue: &Catalogue, subject: Subject, seed: u64) -> Self {
         let mut case = Self::draw(subject, seed);
         if !catalogue.is_reference() && subject != Subject::Lab(System::Raft) {
-            case.settings.max_entries = 64;
+            case.max_entries = 64;
         }
         case
     }
 
-    /// Returns a case of the same subject with other settings.
-    #[must_use]
-    pub fn with_settings(&self, settings: FuzzCase) -> Self {
-        Self { settings, ..*self }
-    }
-
-    /// Returns this case as JSON.
-    pub fn to_json(&self) -> String {
-        let json = self.settings.to_json();
-        let mut fields = system_field(self.subject.name());
-        if self.steps_during_sync {
-            fields = format!("{fields},\n  \"{STEPS_DURING_SYNC}\": true");
-        }
-        // Quotes in a text have a backslash, so this can only be the field.
-        json.replacen(&system_field(self.settings.system.name()), &fields, 1)
-    }
-
-    /// Reads a case from JSON.
-    ///
-    /// # Errors
-    /// As [`FuzzCase::from_json`].
-    pub fn from_json(text: &str) -> Result<Self, InvalidCase> {
-        let mut json = serde_json::from_str::<Value>(text).unwrap_or_default();
-        let mut others = Subject::all().filter(|it| !matches!(it, Subject::Lab(_)));
-        let Some(subject) = others.find(|it| json["system"] == it.name()) else {
-            return FuzzCase::from_json(text).map(Self::from);
-        };
-        let system = subject.system().name();
-        json["system"] = system.into();
-        let mut steps_during_sync = false;
-        if subject.is_server()
-            && let Some(value) = json.as_object_mut().and_then(|it| it.remove(STEPS_DURING_SYNC))
-        {
-            let invalid = || format!("`{STEPS_DURING_SYNC}` is {value}, but must be true or false");
-            steps_during_sync = value.as_bool().ok_or_else(|| InvalidCase(invalid()))?;
-        }
-        let settings = FuzzCase::from_json(&json.to_string());
-        let settings = settings.map_err(|it| it.with_system(system, subject.name()))?;
-        if let Subject::Kvsrv(topic) = subject {
-            topic.check(&settings).map_err(InvalidCase)?;
-        }
-        if subject == Subject::Members && !settings.lasting_faults.is_empty() {
-            return Err(InvalidCase("members has no `lasting_faults`: use `lose-disk`".into()));
-        }
-        Ok(Self { subject, settings, steps_during_sync })
-    }
-
     /// Returns what runs this case, or `None` if the catalogue can't.
     pub fn runner(&self, catalogue: &Catalogue) -> Option<CaseRunner> {
-        let (case, whole) = (self.settings.clone(), self.clone());
+        let case = self.clone();
         match self.subject {
             Subject::Lab(system) => {
                 let target = catalogue.fuzz_target(system)?;
@@ -252,41 +171,9 @@ impl AnyCase {
                 Some(Arc::new(move |options| topic.run(solution, &case, options)))
             }
             _ if !catalogue.is_reference() => None,
-            Subject::Server => Some(Arc::new(move |options| server::run(&whole, options))),
-            Subject::Groups => Some(Arc::new(move |options| groups::run(&whole, options))),
-            Subject::Members => Some(Arc::new(move |options| members::run(&whole, options))),
+            Subject::Server => Some(Arc::new(move |options| server::run(&case, options))),
+            Subject::Groups => Some(Arc::new(move |options| groups::run(&case, options))),
+            Subject::Members => Some(Arc::new(move |options| members::run(&case, options))),
         }
-    }
-
-    /// Shrinks a failing case, as [`shrink::shrink`] does.
-    pub fn shrink(
-        &self,
-        failure: &Failure,
-        attempts: usize,
-        mut fails: impl FnMut(&Self) -> Option<Failure>,
-    ) -> Shrunk {
-        shrink::shrink(&self.settings, failure, attempts, |settings| {
-            fails(&self.with_settings(settings.clone()))
-        })
-    }
-}
-
-fn system_field(name: &str) -> String {
-    format!("\"system\": \"{name}\"")
-}
-
-impl Serialize for AnyCase {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        if let Subject::Lab(_) = self.subject {
-            return self.settings.serialize(to);
-        }
-        serde_json::from_str::<Value>(&self.to_json()).expect("it is JSON").serialize(to)
-    }
-}
-
-impl<'de> Deserialize<'de> for AnyCase {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let json = Value::deserialize(from)?;
-        Self::from_json(&json.to_string()).map_err(de::Error::custom)
     }
 }

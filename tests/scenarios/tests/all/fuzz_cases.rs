@@ -4,7 +4,7 @@ use harness::run::Options;
 use harness::simulation::EventCounts;
 use labrpc::{Chance, Fault, NodeId};
 use scenarios::catalogue::Catalogue;
-use scenarios::fuzz::{AnyCase, FuzzCase, Subject, System, Topic, events};
+use scenarios::fuzz::{FuzzCase, Subject, System, Topic, events};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ fn runs_are_deterministic_and_pass() {
 
 /// Runs a random case twice. It must pass, and both runs must be the same. Returns its events.
 fn run_twice(catalogue: &Catalogue, subject: Subject, seed: u64) -> EventCounts {
-    let run = AnyCase::draw(subject, seed).runner(catalogue).expect("the reference");
+    let run = FuzzCase::draw(subject, seed).runner(catalogue).expect("the reference");
     let one = run(&Options::default());
     let other = run(&Options { count_events: true, ..Options::default() });
     assert_eq!(one.outcome, Ok(()), "{subject} with seed {seed}");
@@ -70,9 +70,9 @@ fn cases_of_the_later_labs_are_deterministic_and_pass() {
 #[test]
 fn faults_that_no_solution_of_a_lab_survives_are_refused() {
     let error = |topic, change: &dyn Fn(&mut FuzzCase)| {
-        let mut case = AnyCase::draw(Subject::Kvsrv(topic), 1);
-        change(&mut case.settings);
-        AnyCase::from_json(&case.to_json()).unwrap_err().to_string()
+        let mut case = FuzzCase::draw(Subject::Kvsrv(topic), 1);
+        change(&mut case);
+        FuzzCase::from_json(&case.to_json()).unwrap_err().to_string()
     };
     let crash = error(Topic::Lock, &|case| case.faults = "1s crash n0".parse().unwrap());
     assert_eq!(crash, "`crash n0` is impossible for lock: its server has no disk");
@@ -94,7 +94,7 @@ fn a_server_that_cannot_vote_yet_sleeps_between_messages() {
         "fault_phase_ms": 4037, "recovery_limit_ms": 60000, "lasting_faults": [],
         "faults": ["900ms lose-disk n0", "3400ms restart n0", "4000ms crash n0 after 3 writes"]
     }"#;
-    let run = AnyCase::from_json(case).unwrap().runner(&Catalogue::reference()).unwrap();
+    let run = FuzzCase::from_json(case).unwrap().runner(&Catalogue::reference()).unwrap();
     let report = run(&Options { count_events: true, ..Options::default() });
     assert_eq!(report.outcome, Ok(()));
     assert!(report.events.contains_key("lost its disk"), "{:?}", report.events);
@@ -104,26 +104,26 @@ fn a_server_that_cannot_vote_yet_sleeps_between_messages() {
 fn other_implementations_have_no_server() {
     let catalogue = Catalogue::of_raft::<raft::Raft>();
     assert_eq!(Subject::of(&catalogue), [Subject::Lab(System::Raft)]);
-    assert!(AnyCase::draw(Subject::Server, 1).runner(&catalogue).is_none());
+    assert!(FuzzCase::draw(Subject::Server, 1).runner(&catalogue).is_none());
 }
 
 #[test]
 fn files_name_their_subject() {
     for subject in Subject::all() {
         for seed in 0..50 {
-            let case = AnyCase::draw(subject, seed);
+            let case = FuzzCase::draw(subject, seed);
             let text = case.to_json();
             assert!(text.contains(&format!("\"system\": \"{subject}\"")), "{text}");
-            assert_eq!(AnyCase::from_json(&text), Ok(case.clone()));
+            assert_eq!(FuzzCase::from_json(&text), Ok(case.clone()));
             let text = serde_json::to_string(&case).unwrap();
-            assert_eq!(serde_json::from_str::<AnyCase>(&text).unwrap(), case);
+            assert_eq!(serde_json::from_str::<FuzzCase>(&text).unwrap(), case);
         }
     }
-    let text = AnyCase::draw(Subject::Server, 1).to_json().replace("\"servers\"", "\"savers\"");
-    assert!(AnyCase::from_json(&text).unwrap_err().to_string().contains("savers"));
-    let case = AnyCase::draw(Subject::Server, 1);
-    let case = case.with_settings(FuzzCase { servers: 0, ..case.settings.clone() });
-    let error = AnyCase::from_json(&case.to_json()).unwrap_err().to_string();
+    let text = FuzzCase::draw(Subject::Server, 1).to_json().replace("\"servers\"", "\"savers\"");
+    assert!(FuzzCase::from_json(&text).unwrap_err().to_string().contains("savers"));
+    let case = FuzzCase::draw(Subject::Server, 1);
+    let case = FuzzCase { servers: 0, ..case.clone() };
+    let error = FuzzCase::from_json(&case.to_json()).unwrap_err().to_string();
     assert_eq!(error, "`servers` is 0, but must be 1 to 15 for server");
 }
 
@@ -204,7 +204,7 @@ fn a_clerk_is_not_blamed_for_late_replies() {
     let catalogue = Catalogue::reference();
     for seed in [91_226_272, 91_226_288, 91_226_686, 91_228_405] {
         let subject = Subject::Kvsrv(Topic::Replicas);
-        let case = AnyCase::draw(subject, seed).settings;
+        let case = FuzzCase::draw(subject, seed);
         let has_race = case.network.reorder != Chance::NEVER && !case.lasting_faults.is_empty();
         assert!(has_race, "seed {seed}: {case:?}");
         run_twice(&catalogue, subject, seed);

@@ -14,7 +14,7 @@ use kvsrv::{Driver, Kv, Op, Pending, Reply, Rpc, StateMachine, Submitted, refere
 use labrpc::{Context, Instant, NodeId, Process};
 use raft::Raft;
 use scenarios::catalogue::Catalogue;
-use scenarios::fuzz::{AnyCase, Subject, System, Topic};
+use scenarios::fuzz::{FuzzCase, Subject, System, Topic};
 use std::any::Any;
 use std::fmt;
 use std::rc::Rc;
@@ -271,7 +271,7 @@ fn the_slowest_clients_that_the_chapters_allow_pass() {
         Topic::all().map(Subject::Kvsrv).chain([System::Kv.into(), System::ShardKv.into()]);
     for subject in subjects {
         failures.extend((0..5 * seeds).find_map(|seed| {
-            let run = AnyCase::draw(subject, seed).runner(&all).expect("it has all labs");
+            let run = FuzzCase::draw(subject, seed).runner(&all).expect("it has all labs");
             Some(format!(
                 "fuzz {subject}, seed {seed}: {}",
                 run(&Options::default()).outcome.err()?

@@ -213,20 +213,18 @@ impl GroupLab {
         match *order {
             Order::Join(group) => {
                 let new = self.cluster().addresses(group);
-                admin.try_join(&store, &new).await.map(drop)
+                admin.join(&store, &new).await.map(drop)
             }
             Order::Leave(group) | Order::GiveUp(group) => match (order, number(group)) {
                 (_, None) => Ok(()),
-                (Order::Leave(_), Some(number)) => {
-                    admin.try_leave(&store, &[number]).await.map(drop)
-                }
-                (_, Some(number)) => admin.try_give_up(&store, &[number]).await.map(drop),
+                (Order::Leave(_), Some(number)) => admin.leave(&store, &[number]).await.map(drop),
+                (_, Some(number)) => admin.give_up(&store, &[number]).await.map(drop),
             },
             Order::Move(ref slots, group) => {
                 let number = number(group).ok_or("the group isn't in the plan".to_string())?;
-                admin.try_move_slots(&store, std::slice::from_ref(slots), number).await.map(drop)
+                admin.move_slots(&store, std::slice::from_ref(slots), number).await.map(drop)
             }
-            Order::Balance => admin.try_balance(&store).await.map(drop),
+            Order::Balance => admin.balance(&store).await.map(drop),
         }
     }
 

@@ -13,7 +13,7 @@ use indicatif::ProgressBar;
 use labrpc::Fingerprint;
 use scenarios::catalogue::Catalogue;
 use scenarios::fuzz::events::EventCounts;
-use scenarios::fuzz::{AnyCase, Subject};
+use scenarios::fuzz::{FuzzCase, Subject};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -224,7 +224,7 @@ impl Campaign {
                 return None;
             }
             let (system, seed) = campaign.case(number)?;
-            let case = AnyCase::draw_for(&campaign.catalogue, system, seed);
+            let case = FuzzCase::draw_for(&campaign.catalogue, system, seed);
             TimedRun::of_fuzz_case(&campaign.catalogue, &case)
         };
         let bar = progress(self.count(), visible);

@@ -5,7 +5,7 @@ use super::{MergeArguments, Shard};
 use crate::cli::results::replacement;
 use crate::cli::text::{WIDTH, count, stretch, thousands, wrap};
 use crate::cli::toolkit::{Console, FAILED, Stop, UNDECIDED, WELL, bad, cannot_write};
-use scenarios::fuzz::{AnyCase, Subject};
+use scenarios::fuzz::{FuzzCase, Subject};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
@@ -43,12 +43,12 @@ pub(crate) struct ReportedFailure {
     seed: u64,
     reason: String,
     /// The shrunk case, in the format that `lab replay` reads.
-    shrunk: AnyCase,
+    shrunk: FuzzCase,
     file: String,
 }
 
 impl ReportedFailure {
-    pub(crate) fn new(found: &Found, case: &AnyCase, path: &Path) -> Self {
+    pub(crate) fn new(found: &Found, case: &FuzzCase, path: &Path) -> Self {
         Self {
             system: found.system,
             seed: found.seed,
@@ -63,7 +63,7 @@ impl CampaignReport {
     /// Creates the report of an unfinished campaign, whose failures are not shrunk.
     pub(crate) fn partial(campaign: &Campaign, results: &Results) -> Self {
         let failures = results.found.iter().map(|found| {
-            let case = AnyCase::draw_for(&campaign.catalogue, found.system, found.seed);
+            let case = FuzzCase::draw_for(&campaign.catalogue, found.system, found.seed);
             ReportedFailure::new(found, &case, Path::new(""))
         });
         Self { complete: false, ..Self::new(campaign, results, failures.collect()) }

@@ -2,7 +2,6 @@
 
 use super::Executor;
 use crate::adversary::load::{Dimension, Kind, Request};
-use harness::internal::add_time;
 use harness::run::Testbed;
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ impl<C: Testbed> Executor<C> {
             Dimension::Outage => {
                 let outage = Duration::from_millis(1_300 * scale);
                 self.tell(format!("nothing changes for {outage:?}"));
-                add_time(self.lab.cluster_mut().simulation_mut(), outage);
+                self.lab.cluster_mut().simulation_mut().add_time(outage);
                 self.lab.sleep(outage).await;
             }
             Dimension::Configurations => self.many_changes(scale * 13 / 10).await,
@@ -99,6 +98,6 @@ impl<C: Testbed> Executor<C> {
 
     fn add_recovery(&mut self, ms: u64) {
         self.recovery_ms += ms;
-        add_time(self.lab.cluster_mut().simulation_mut(), Duration::from_millis(2 * ms));
+        self.lab.cluster_mut().simulation_mut().add_time(Duration::from_millis(2 * ms));
     }
 }

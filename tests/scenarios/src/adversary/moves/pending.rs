@@ -6,7 +6,6 @@ use crate::adversary::step::LinkState::{Cut, Holding, Open};
 use crate::adversary::step::{Links, Speed, Step};
 use crate::adversary::tap::{MessageId, Sent};
 use crate::random::pick;
-use harness::internal::encoded;
 use harness::run::Testbed;
 use labrpc::Rng;
 use std::collections::BTreeSet;
@@ -199,7 +198,7 @@ fn sample(rng: &mut Rng, mut messages: Vec<&Sent>) -> Vec<MessageId> {
     rng.shuffle(&mut messages);
     let (mut chosen, mut seen) = (Vec::new(), BTreeSet::new());
     for sent in messages {
-        if chosen.len() < MAX_REPEATED && seen.insert((sent.id.to, encoded(&sent.message))) {
+        if chosen.len() < MAX_REPEATED && seen.insert((sent.id.to, sent.message.encoded())) {
             chosen.push(sent);
         }
     }

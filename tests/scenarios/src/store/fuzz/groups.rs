@@ -3,7 +3,7 @@
 use super::server::{draw_losses, lose_disk, max_drift_ppm};
 use crate::fuzz::draw::{LINK_FAULTS, draw_crash_notice, some_of};
 use crate::fuzz::phases::{recover, run_case};
-use crate::fuzz::{AnyCase, FuzzCase, Subject};
+use crate::fuzz::{FuzzCase, Subject};
 use crate::random::{any_scale, pick};
 use harness::Outcome;
 use harness::run::{Options, Report};
@@ -81,8 +81,7 @@ fn settings(case: &FuzzCase, config: Config) -> Settings {
 }
 
 /// Runs a case.
-pub(crate) fn run(whole: &AnyCase, options: &Options) -> Report {
-    let case = &whole.settings;
+pub(crate) fn run(case: &FuzzCase, options: &Options) -> Report {
     let mut setup = super::server::setup(case, options);
     setup.network = Network::reliable();
     // The clients are no nodes here.
@@ -92,7 +91,7 @@ pub(crate) fn run(whole: &AnyCase, options: &Options) -> Report {
     case.lasting_faults.retain(has_only_servers);
     let cluster = |options: &Options| {
         super::server::with_syncs_of(
-            whole,
+            &case,
             GroupCluster::new(&setup, case.seed, options.trace.clone()),
         )
     };

@@ -5,7 +5,7 @@
 
 use super::server;
 use crate::fuzz::phases::run_case;
-use crate::fuzz::{AnyCase, FuzzCase, Subject};
+use crate::fuzz::{FuzzCase, Subject};
 use crate::random::{any_scale, pick};
 use crate::store::suites::{may_vote, members::voters, replace_disk};
 use harness::run::{Options, Report};
@@ -46,8 +46,7 @@ pub(crate) fn draw(seed: u64) -> FuzzCase {
 }
 
 /// Runs a case.
-pub(crate) fn run(whole: &AnyCase, options: &Options) -> Report {
-    let case = &whole.settings;
+pub(crate) fn run(case: &FuzzCase, options: &Options) -> Report {
     let founders = [1, 2, 3, 3, 3, 4, 5][(case.seed % 7) as usize].min(case.servers);
     let first = FuzzCase { servers: founders, pre_vote: true, check_quorum: true, ..case.clone() };
     let script = |lab| {
@@ -56,8 +55,7 @@ pub(crate) fn run(whole: &AnyCase, options: &Options) -> Report {
         let operator = Operator { lab, case, places, victim: Cell::new(None) };
         Box::pin(Rc::new(operator).run()) as _
     };
-    let cluster =
-        |options: &Options| server::with_syncs_of(whole, server::cluster(&first, options));
+    let cluster = |options: &Options| server::with_syncs_of(case, server::cluster(&first, options));
     run_case(Subject::Members, case, options, cluster, script)
 }
 

@@ -5,7 +5,7 @@
 
 use crate::fuzz::draw::{draw_crash_notice, some_of};
 use crate::fuzz::phases::{recover, run_case, wait_until};
-use crate::fuzz::{AnyCase, FuzzCase, Subject};
+use crate::fuzz::{FuzzCase, Subject};
 use crate::random::{any_scale, pick};
 use crate::store::suites::{may_vote, replace_disk};
 use harness::kv_cluster::Setup;
@@ -69,7 +69,7 @@ pub(super) fn draw_faults(case: &mut FuzzCase, rng: &mut Rng) {
     case.remove_duplicates(); // Servers use connections, which deliver no message twice.
 }
 
-/// Returns whether clients use keys that expire. The seed decides, because a new field would break programs that build a case.
+/// Returns whether clients use keys that expire. Saved cases have no field for that.
 fn keys_expire(case: &FuzzCase) -> bool {
     !case.seed.is_multiple_of(3)
 }
@@ -110,14 +110,13 @@ pub(super) fn draw_losses(case: &FuzzCase, rng: &mut Rng, cluster: usize) -> Vec
 }
 
 /// Runs a case.
-pub(crate) fn run(whole: &AnyCase, options: &Options) -> Report {
-    let case = &whole.settings;
-    let cluster = |options: &Options| with_syncs_of(whole, cluster(case, options));
+pub(crate) fn run(case: &FuzzCase, options: &Options) -> Report {
+    let cluster = |options: &Options| with_syncs_of(case, cluster(case, options));
     run_case(Subject::Server, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 /// Lets the servers take steps during syncs, if the case says so.
-pub(super) fn with_syncs_of<C: Testbed>(case: &AnyCase, mut cluster: C) -> C {
+pub(super) fn with_syncs_of<C: Testbed>(case: &FuzzCase, mut cluster: C) -> C {
     if case.steps_during_sync {
         cluster.simulation_mut().act(World::allow_steps_during_sync);
     }

@@ -69,7 +69,7 @@ pub(crate) async fn lost_groups_server(lab: GroupLab) -> Outcome {
     for (hidden, refusal) in [(Vec::new(), "of its servers run"), (hidden, "may still load")] {
         let mut admin = Admin::new(Firewall(lab.clone(), hidden), lab.rng(labrpc::Rng::next_u64));
         let result = admin.give_up(&store, &[lost as u32 + 1]).await;
-        let is_refused = result.as_ref().is_err_and(|why| why.contains(refusal));
+        let is_refused = result.as_ref().is_err_and(|why| why.to_string().contains(refusal));
         ensure!(is_refused, LOSS, "a server may still be loading, but the result is {result:?}");
     }
     let plan = lab.plan().expect("there are groups");
