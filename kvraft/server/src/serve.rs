@@ -33,7 +33,7 @@ use kvraft_host::dispatch::Direct;
 use kvraft_host::operator::check_ignored;
 use kvraft_host::{Options, Prepared, Protocol, UserLogins, client_name};
 use kvraft_redis::users::CurrentUsers;
-use kvraft_redis::{Connection, Driver, Shared, shared_with_users};
+use kvraft_redis::{Connection, Driver, Shared};
 use kvraft_store::Store;
 use limits::CommandLimits;
 use logger::time_of_day;
@@ -359,7 +359,7 @@ impl Serve {
         let directory = self.data.clone();
         let protocol = move || {
             let shared = match users {
-                Some(users) => shared_with_users(users, random),
+                Some(users) => Shared::with_users(users, random),
                 None => Shared::new(password, random),
             };
             shared.set_time_of_day(time_of_day);

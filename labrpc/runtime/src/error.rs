@@ -12,7 +12,8 @@ use std::path::PathBuf;
 pub struct Error {
     text: String,
     remedy: Option<Remedy>,
-    cause: Cause,
+    /// What kind of problem it is.
+    pub cause: Cause,
     /// Whether the node has only given up a wait, because it was told to stop.
     pub(crate) is_stop: bool,
 }
@@ -32,11 +33,6 @@ pub enum Cause {
     Disk,
     /// None of the above.
     Other,
-}
-
-/// Returns the cause of an error.
-pub fn cause_of(error: &Error) -> Cause {
-    error.cause
 }
 
 /// What the operator must do before a server can run.

@@ -1,15 +1,13 @@
 //! Where the servers are, and where this one listens.
 
 use super::error::{AddressError, DoubtfulName, HostError, Warning};
+use crate::LOG;
 use runtime::Lookup;
-use runtime::internal::{log_target, plain_host};
+use runtime::internal::plain_host;
 use std::fmt::Display;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::time::Duration;
-
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::serve::addresses";
 
 /// The port for other servers is this much higher than the port for clients.
 pub const SERVER_PORT_OFFSET: u16 = 10_000;
@@ -62,7 +60,7 @@ impl Addresses {
         check_distinct(&hosts).map_err(HostError::Peers)?;
         // According to the name server, two servers may need the same address.
         if let Some(address) = needed_twice(&hosts, Host::ip).map(SocketAddr::from) {
-            log::warn!(target: log_target(LOG), "{}", explain(&Warning::SameAddress(address)));
+            log::warn!(target: LOG, "{}", explain(&Warning::SameAddress(address)));
         }
         check_loopback(&known, has_certificates)?;
         let mut listen = match listen {
@@ -260,10 +258,10 @@ fn own_addresses(
         Err(error) => return Err(HostError::OwnAddress(error.clone())),
     };
     if needs_all {
-        log::warn!(target: log_target(LOG), "{}", explain(&Warning::ListensOnAll(why)));
+        log::warn!(target: LOG, "{}", explain(&Warning::ListensOnAll(why)));
         return Ok(vec![(all_addresses(hosts), *port).into()]);
     }
-    log::info!(target: log_target(LOG), "{}", explain(&Warning::ListensOnLoopback { why, port: *port }));
+    log::info!(target: LOG, "{}", explain(&Warning::ListensOnLoopback { why, port: *port }));
     found.map_err(HostError::OwnAddress)
 }
 
@@ -289,7 +287,7 @@ pub(crate) fn only_here(
     }
     if local != listen {
         let warning = Warning::OnlyLocalClients { address: local[0], checks_password };
-        log::warn!(target: log_target(LOG), "{}", explain(&warning));
+        log::warn!(target: LOG, "{}", explain(&warning));
     }
     local
 }

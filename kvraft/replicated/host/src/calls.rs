@@ -5,6 +5,7 @@ mod detach;
 
 pub use detach::detach;
 
+use crate::LOG;
 use crate::dispatch::Cx;
 use crate::pace::{Pace, Stopwatch};
 use crate::protocol::{CallError, Server};
@@ -15,9 +16,6 @@ use labrpc::Instant;
 use runtime::{Frontend, Status};
 use std::collections::VecDeque;
 use std::time::Duration;
-
-/// The log target, by which users filter.
-const LOG: &str = "replicated::calls";
 
 /// The length of an encoded operation. In the log, it also has its session and its number.
 pub(crate) const MAX_OPERATION: usize = raft::COMMAND_LIMIT - 64;

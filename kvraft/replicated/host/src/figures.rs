@@ -1,14 +1,12 @@
 //! Figures that a server collects about its clients and its leaders.
 
+use crate::LOG;
 use crate::last_backup::LastBackup;
 use crate::monitoring::Published;
 use labrpc::{Instant, NodeId};
 use log::info;
-use runtime::internal::{Occupancy, log_target};
+use runtime::internal::Occupancy;
 use std::time::Duration;
-
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::figures";
 
 /// How often [`Figures`] are published.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
@@ -101,7 +99,7 @@ impl Figures {
             self.leader = leader;
             if let Some(leader) = leader {
                 self.leader_changes += 1;
-                info!(target: log_target(LOG), "server {} leads", leader.index() + 1);
+                info!(target: LOG, "server {} leads", leader.index() + 1);
             }
         }
     }

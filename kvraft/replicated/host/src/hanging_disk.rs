@@ -10,13 +10,11 @@
 
 use super::dispatch::Cx;
 use super::protocol::Server;
+use crate::LOG;
 use kvraft_engine::{ChangeRequest, Hosted};
 use labrpc::Instant;
 use log::{info, warn};
 use std::time::Duration;
-
-/// The log target, by which users filter.
-const LOG: &str = "replicated::host::hanging_disk";
 
 /// After this many election timeouts, a sync counts as hanging. A leader then hands over to a
 /// server whose disk works.
@@ -133,13 +131,6 @@ impl DiskWatch {
             server.step_down(cx);
         }
     }
-}
-
-#[test]
-fn a_logger_gets_the_released_target() {
-    let mut disk = DiskWatch { is_hanging: true, ..DiskWatch::default() };
-    let targets = crate::log_targets::of(|| disk.on_sync(None));
-    assert_eq!(targets, ["replicated::host::hanging_disk"]);
 }
 
 #[test]

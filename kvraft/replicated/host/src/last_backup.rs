@@ -5,15 +5,13 @@
 
 #![expect(clippy::disallowed_types, reason = "the age of a backup includes the server's restarts")]
 
+use crate::LOG;
 use runtime::internal::BACKUP_TIME_FILE;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
-
-/// The log target, by which users filter.
-const LOG: &str = "replicated::host::last_backup";
 
 #[derive(Clone, Debug)]
 pub(crate) struct LastBackup {
@@ -48,11 +46,4 @@ impl LastBackup {
 
 fn seconds_since_1970() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
-}
-
-#[test]
-fn a_logger_gets_the_released_target() {
-    let backup = LastBackup::read(Path::new("no such directory"));
-    let targets = crate::log_targets::of(|| backup.set_to_now());
-    assert_eq!(targets, ["replicated::host::last_backup"]);
 }

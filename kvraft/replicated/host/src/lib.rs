@@ -54,7 +54,6 @@
 //! | `sockets` | outgoing connections, real or simulated |
 //! | [`resp`] | the wire format of Redis, RESP |
 //! | `password` | compares passwords |
-//! | `log_targets` | tests the targets of log lines |
 
 #[expect(clippy::disallowed_types, reason = "it checks which addresses this machine has")]
 mod addresses;
@@ -74,8 +73,6 @@ pub mod inspector;
 mod keepalive;
 mod last_backup;
 mod links;
-#[cfg(test)]
-mod log_targets;
 mod members;
 mod memory_limit;
 pub mod metrics;
@@ -115,3 +112,6 @@ pub use running::{Answer, Running};
 pub use runtime::internal::Admission;
 pub use sockets::Sockets;
 pub use view::{ClusterView, Member};
+
+/// The target of all log lines. The users of the library know only the name `replicated`.
+const LOG: &str = "replicated::server";

@@ -1,5 +1,6 @@
 //! The membership as people and programs see it, and the command `MEMBERS`.
 
+use crate::LOG;
 use crate::addresses::{host_and_port, server_name};
 use crate::figures::Figures;
 use crate::health::live_leader;
@@ -11,9 +12,6 @@ use raft::Members;
 use runtime::internal::Roster;
 use std::collections::BTreeMap;
 use std::fmt;
-
-/// The log target, by which users filter.
-const LOG: &str = "replicated::members";
 
 const USAGE: &str =
     "use MEMBERS [ADD token host:port [number] | REMOVE token number | LEAD token number]";

@@ -17,16 +17,13 @@ pub(crate) mod ports;
 pub(crate) use pages::Pages;
 pub use pages::{Published, end_metrics, latest_metrics};
 
+use crate::LOG;
 use http::answer;
-use runtime::internal::log_target;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::metrics";
 
 /// How long a client may take to send its request.
 const REQUEST_LIMIT: Duration = Duration::from_secs(3);
@@ -106,7 +103,7 @@ fn accept(listener: &TcpListener, pages: &Arc<Pages>) {
                     .spawn(move || drop(serve(socket, &pages)));
             }
             Err(error) => {
-                log::warn!(target: log_target(LOG), "can't accept a connection for metrics: {error}");
+                log::warn!(target: LOG, "can't accept a connection for metrics: {error}");
                 thread::sleep(Duration::from_secs(1));
             }
         }

@@ -1,5 +1,6 @@
 //! Opens the sockets and the folder of a server, and runs it.
 
+use crate::LOG;
 use crate::data_dir::{is_for_machine, mark_for_machine};
 use crate::dispatch::{Cx, Dispatch};
 use crate::error::{HostError, Wording};
@@ -15,13 +16,10 @@ use crate::program::{Program, WithProgram};
 use crate::protocol::Protocol;
 use kvraft_engine::recorded::Setup;
 use kvraft_engine::{Hosted, check_state};
-use runtime::internal::{KeepaliveOptions, has_no_data, log_target, send_keepalives};
+use runtime::internal::{KeepaliveOptions, has_no_data, send_keepalives};
 use runtime::{Node, RecordingOptions};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::serve";
 
 /// How often a busy server tells the others that it is alive.
 const KEEPALIVES_PER_ELECTION_TIMEOUT: u32 = 8;
@@ -105,7 +103,7 @@ impl Prepared {
         node.limit_unsent(options.max_output);
         node.set_access(options.access())?;
         if options.allows_weaker_access {
-            log::warn!(target: log_target(LOG),
+            log::warn!(target: LOG,
                 "weaker access is allowed, so the port for servers asks for no password. Take that \
                  option away once all servers are changed"
             );

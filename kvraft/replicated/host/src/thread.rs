@@ -1,16 +1,13 @@
 //! The thread on which a server runs in a program.
 
 use super::error::HostError;
+use crate::LOG;
 use kvraft_engine::panic_text;
 use runtime::Stopper;
-use runtime::internal::log_target;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
-
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::running";
 
 /// Enough to decode a deeply nested state in a debug build.
 pub const STACK_BYTES: usize = 32 << 20;
@@ -42,7 +39,7 @@ impl ServerThread {
                 .unwrap_or_else(|panic| Err(HostError::Panicked(panic_text(&*panic).into())));
             // The program may not ask for the reason.
             if let Err(error) = &result {
-                log::error!(target: log_target(LOG), "a server has stopped: {}", explain(error));
+                log::error!(target: LOG, "a server has stopped: {}", explain(error));
             }
             on_end(&result);
             result

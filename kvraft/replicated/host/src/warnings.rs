@@ -1,15 +1,12 @@
 //! Logs the troubles of a server, each once.
 
+use crate::LOG;
 use crate::dispatch::Cx;
 use crate::error::Warning;
 use crate::protocol::{Protocol, Server};
 use kvraft_engine::{CatchUp, Hosted};
 use labrpc::{Instant, NodeId};
-use runtime::internal::log_target;
 use std::time::Duration;
-
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::frontend";
 
 /// A warning that writes are refused is logged again only after this much time without refusals.
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
@@ -46,7 +43,7 @@ impl Warnings {
         if let Some(reason) = server.server().stop_reason()
             && !std::mem::replace(&mut self.has_logged_stop, true)
         {
-            log::error!(target: log_target(LOG),
+            log::error!(target: LOG,
                 "this server takes no part in the cluster any more, because it can't read its data \
                  ({reason}). If the servers run different versions of the program, run the latest on \
                  all of them, and start this one again. If the state is of your own type, the program \
@@ -56,31 +53,31 @@ impl Warnings {
         let has_lost_state = server.server().has_lost_state();
         if std::mem::replace(&mut self.had_lost_state, has_lost_state) != has_lost_state {
             if has_lost_state {
-                log::error!(target: log_target(LOG),
+                log::error!(target: LOG,
                     "the snapshot in the data directory is damaged, so this server fetches the \
                      state from another one. Check the disk"
                 );
             } else {
-                log::info!(target: log_target(LOG), "this server has a complete state again");
+                log::info!(target: LOG, "this server has a complete state again");
             }
         }
         let rejoins = !server.server().may_vote();
         if std::mem::replace(&mut self.was_rejoining, rejoins) != rejoins {
             if rejoins {
-                log::warn!(target: log_target(LOG),
+                log::warn!(target: LOG,
                     "this server has lost an earlier directory. First it needs an answer from \
                      every other server. Then it fetches all data, and can't vote until it has the \
                      log"
                 );
             } else {
-                log::info!(target: log_target(LOG), "this server has the log again, and is a full member of the cluster");
+                log::info!(target: LOG, "this server has the log again, and is a full member of the cluster");
             }
         }
         let outdated = server.server().outdated();
         if std::mem::replace(&mut self.outdated, outdated) != outdated
             && let Some(other) = outdated
         {
-            log::warn!(target: log_target(LOG),
+            log::warn!(target: LOG,
                 "server {} gets no new data, because clients have used commands that its program doesn't know. \
                  Update it. If it has this version already, see its log",
                 other.index() + 1
@@ -91,7 +88,7 @@ impl Warnings {
         if std::mem::replace(&mut self.given_up, given_up) != given_up
             && let Some((other, _)) = given_up
         {
-            log::warn!(target: log_target(LOG),
+            log::warn!(target: LOG,
                 "server {} doesn't catch up: the entries that it lacks exceed the limit of the log \
                  or of the disk, so it needs another snapshot. Give it a faster link or disk, or \
                  write less. For a burst of writes, raise the log limit",
@@ -105,13 +102,13 @@ impl Warnings {
         let Some(progress) = server.server().catch_up() else {
             if self.catch_up.take().is_some() {
                 let applied = server.server().applied();
-                log::info!(target: log_target(LOG), "the catch-up has ended, at log index {applied}");
+                log::info!(target: LOG, "the catch-up has ended, at log index {applied}");
             }
             return;
         };
         let is_new_snapshot = progress.snapshots > self.catch_up.map_or(0, |it| it.snapshots);
         if is_new_snapshot && progress.snapshots > 1 {
-            log::warn!(target: log_target(LOG),
+            log::warn!(target: LOG,
                 "this server begins again, with snapshot number {}. Either the leader has changed, \
                  or clients write faster than this server gets the data. The leader's log says more",
                 progress.snapshots
@@ -120,7 +117,7 @@ impl Warnings {
         // A follower that lags for a moment isn't worth a line.
         let due = self.catch_up.map_or(Duration::ZERO, |it| it.elapsed) + PROGRESS_INTERVAL;
         if is_new_snapshot || progress.elapsed >= due {
-            log::info!(target: log_target(LOG), "this server catches up, and {progress}");
+            log::info!(target: LOG, "this server catches up, and {progress}");
             self.catch_up = Some(progress);
         }
     }
@@ -149,7 +146,7 @@ impl Warnings {
             return;
         };
         if Some(cx.now) >= self.next_warning {
-            log::warn!(target: log_target(LOG), "{reason}");
+            log::warn!(target: LOG, "{reason}");
         }
         self.next_warning = Some(cx.now + WARNING_PAUSE);
     }

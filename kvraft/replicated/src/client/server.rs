@@ -12,9 +12,6 @@ use kvraft_host::Sockets;
 use labrpc::Instant;
 use std::time::Duration;
 
-/// The log target, by which users filter.
-const LOG: &str = "replicated::client";
-
 /// A server gets a call only if its last report is younger than this.
 pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(1);
 
@@ -161,7 +158,7 @@ impl Server {
 
     pub(crate) fn fail(&mut self, error: Error, sockets: &mut dyn Sockets, now: Instant) {
         if !matches!(&self.state, State::Failed(last) if last.kind() == error.kind()) {
-            log::warn!(target: LOG, "can't use {}: {}", self.address, error.message());
+            log::warn!("can't use {}: {}", self.address, error.message());
         }
         self.close(sockets);
         self.pause(error.kind(), now);

@@ -4,7 +4,7 @@ use super::error::{ServerError, ServerErrorKind as Kind};
 use kvraft_host::operator::client::ClientError;
 use kvraft_host::operator::{AdminError, BackupError, Delay, RestoreError, Unusable};
 use kvraft_host::{DoubtfulName, HostError, Warning, Wording};
-use runtime::internal::{Cause, cause_of};
+use runtime::internal::Cause;
 use runtime::{JournalError, Remedy};
 use std::path::Path;
 
@@ -61,7 +61,7 @@ pub(crate) fn host(error: &HostError) -> ServerError {
 }
 
 pub(crate) fn kind_of(error: &runtime::Error) -> Kind {
-    match cause_of(error) {
+    match error.cause {
         Cause::AddressInUse => Kind::AddressInUse,
         Cause::FolderInUse => Kind::DirectoryInUse,
         Cause::UnknownFormat => Kind::Unreadable,

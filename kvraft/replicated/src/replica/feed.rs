@@ -21,8 +21,6 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-const LOG: &str = "replicated::feeds";
-
 const DEFAULT_LIMIT: usize = 1_000;
 
 /// Says that a server leads: see [`Replica::wait_for_leadership`].
@@ -189,7 +187,7 @@ where
         };
         if skipped > 0 && on_skip == OnSkip::Fail {
             let error = Error::SkippedRows(skipped);
-            log::error!(target: LOG, "{name:?}: {error}");
+            log::error!("{name:?}: {error}");
             return Err(error);
         }
         let rows: Vec<_> =

@@ -27,8 +27,6 @@ const LONG_SAVE: Duration = Duration::from_millis(100);
 /// The pause between two such lines.
 const LOG_PAUSE: Duration = Duration::from_secs(60);
 
-const LOG: &str = "replicated::snapshots";
-
 /// Logs the saves that have stopped the server for long.
 #[derive(Default)]
 pub(crate) struct LongSaves {
@@ -58,7 +56,7 @@ impl LongSaves {
         } else {
             "Keep the large parts of the state in a `replicated::Table`, which is saved in parts"
         };
-        log::warn!(target: LOG,
+        log::warn!(
             "a snapshot has stopped this server for {time:.2?}, with {:.1} MB of the state in one \
              step. Its requests wait meanwhile. {advice}",
             bytes as f64 / 1e6

@@ -157,7 +157,9 @@ fn a_feed_fails_for_keys_that_do_not_grow_and_refuses_the_cursor_of_another_tabl
     get(feed.cursor());
     open(40);
     assert_eq!(next.wait().unwrap_err(), Error::SkippedRows(1));
-    logs::line_with("replicated::feeds: \"accounts\": the feed has skipped rows, at least 1");
+    logs::line_with(
+        "replicated::replica::feed: \"accounts\": the feed has skipped rows, at least 1",
+    );
     get(get(feed.next_despite_skips()).done());
     let next = feed.next();
 

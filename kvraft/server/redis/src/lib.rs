@@ -99,7 +99,7 @@ pub use driver::Driver;
 pub use hub::Router;
 pub use inspector::{Inspector, answer_inspector, shared_by_inspectors};
 pub use limits::Limits;
-pub use shared::{Shared, SharedWithGroups, shared_with_users};
+pub use shared::Shared;
 
 // The parser counts the size of a command as the store does.
 const _: () = assert!(kvraft_host::resp::OVERHEAD == kvraft_store::OVERHEAD);

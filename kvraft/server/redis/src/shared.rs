@@ -118,7 +118,8 @@ impl Shared {
         Self::with_users(CurrentUsers::new(Users::with_password(password)), random)
     }
 
-    pub(crate) fn with_users(users: Arc<CurrentUsers>, random: u64) -> Rc<Self> {
+    /// Does the same, with users in place of a password.
+    pub fn with_users(users: Arc<CurrentUsers>, random: u64) -> Rc<Self> {
         let cursors = RefCell::new(Cursors::new(random));
         Rc::new(Self {
             sessions: RefCell::new(Sessions::new(&users)),
@@ -183,7 +184,8 @@ impl Shared {
     }
 
     #[inline]
-    pub(crate) fn has_groups(&self) -> bool {
+    /// Returns whether [`use_groups`](Self::use_groups) was called.
+    pub fn has_groups(&self) -> bool {
         self.layout.get().is_some()
     }
 
@@ -315,7 +317,7 @@ impl Shared {
     }
 
     /// Notes that the input of a client takes `after` bytes instead of `before`.
-    pub(crate) fn count_input(&self, before: usize, after: usize) {
+    pub fn count_input(&self, before: usize, after: usize) {
         self.input.set(self.input.get() - before + after);
     }
 
@@ -339,93 +341,61 @@ impl Shared {
     }
 
     /// Returns an id that no other session has, at any server.
-    pub(crate) fn new_client(&self) -> ClientId {
+    pub fn new_client(&self) -> ClientId {
         self.last_client.set(self.last_client.get().wrapping_add(1));
         ClientId::new(self.last_client.get())
-    }
-}
-
-/// Creates the state for a server that has just started, as [`Shared::new`] does, but with users in
-/// place of a password.
-pub fn shared_with_users(users: Arc<CurrentUsers>, random: u64) -> Rc<Shared> {
-    Shared::with_users(users, random)
-}
-
-/// What the links between groups use of [`Shared`]. Programs can rely on the methods of that type,
-/// so these stand apart.
-pub struct SharedWithGroups(Rc<Shared>);
-
-impl SharedWithGroups {
-    /// Wraps the state of a server's connections.
-    pub fn new(shared: Rc<Shared>) -> Self {
-        Self(shared)
     }
 
     /// Returns a function that tells the password with which this server logs in at other groups.
     pub fn password(&self) -> impl Fn() -> Option<String> + use<> {
-        let users = Arc::clone(&self.0.users);
+        let users = Arc::clone(&self.users);
         move || users.get().admin_password().cloned()
     }
 
     /// Returns a number that changes whenever the users do.
     #[inline]
     pub fn users_version(&self) -> u64 {
-        self.0.users.version()
-    }
-
-    /// Returns an id that no other session has, at any server.
-    pub fn new_client(&self) -> ClientId {
-        self.0.new_client()
-    }
-
-    /// Returns whether [`use_groups`](Self::use_groups) was called.
-    pub fn has_groups(&self) -> bool {
-        self.0.has_groups()
+        self.users.version()
     }
 
     /// Notes that the store has groups. The keys of a split database are in the order of their
     /// slots from then on, so old cursors would miss some.
     pub fn use_groups(&self, plan: &Plan) {
-        self.0.channel_database.set(plan.channel_database());
+        self.channel_database.set(plan.channel_database());
         let layout = plan.layout();
-        if self.0.layout.replace(Some(layout)).is_some() {
+        if self.layout.replace(Some(layout)).is_some() {
             return;
         }
-        self.0.has_databases.set(layout != Layout::Strings);
+        self.has_databases.set(layout != Layout::Strings);
         if layout != Layout::Whole {
-            self.0.cursors.replace(Cursors::new(self.0.rng().next_u64()));
+            self.cursors.replace(Cursors::new(self.rng().next_u64()));
         }
     }
 
     /// Sets the error that clients get in place of keys and messages, and disconnects those that
     /// wait for any. `None` ends that.
     pub fn set_refusal(&self, error: Option<&'static str>) {
-        if self.0.refusal.replace(error).is_none() && error.is_some() {
-            let clients = self.0.clients.borrow().listeners();
-            self.0.kill(&clients);
+        if self.refusal.replace(error).is_none() && error.is_some() {
+            let clients = self.clients.borrow().listeners();
+            self.kill(&clients);
         }
     }
 
     /// Returns whether the store can do a command at one moment.
     pub fn is_atomic(&self, command: &Command) -> bool {
         let (database, command) = command.split_database();
-        self.0.select(Some(database));
-        self.0.check_together(&[], std::slice::from_ref(command)).is_ok()
+        self.select(Some(database));
+        self.check_together(&[], std::slice::from_ref(command)).is_ok()
     }
 
     /// Returns how many commands have needed keys of several slots at one moment, and the time
     /// since the last one.
     pub fn cross_slot_commands(&self) -> (u64, Option<Duration>) {
-        self.0.read(&self.0.cross_slot)
+        self.read(&self.cross_slot)
     }
 
     /// Returns how much memory the input of all clients can take.
     pub fn max_input(&self) -> usize {
-        self.0.max_input.get()
-    }
-
-    /// Notes that the input of a link takes `after` bytes instead of `before`.
-    pub fn count_input(&self, before: usize, after: usize) {
-        self.0.count_input(before, after);
+        self.max_input.get()
     }
 }

@@ -79,7 +79,7 @@ pub(super) fn join(
     if store.membership.is_none() {
         operator.warn(&describe(admin.layout, options.has_independent_databases));
     }
-    finish(admin.try_join(&store.servers, new))
+    finish(admin.join(&store.servers, new))
 }
 
 fn needs_layout(losses: &Losses) -> Error {

@@ -134,7 +134,7 @@ impl StoreAdmin {
     /// has passed since.
     pub fn leave(&self, groups: &[u32]) -> Result<Change, Error> {
         self.change(|admin, store| {
-            Ok((finish(admin.try_leave(&store.servers, groups))?, Goal::Left(groups.into())))
+            Ok((finish(admin.leave(&store.servers, groups))?, Goal::Left(groups.into())))
         })
     }
 
@@ -188,7 +188,7 @@ impl StoreAdmin {
 
     /// Gives each group the same number of slots, with the databases in them.
     pub fn balance(&self) -> Result<Change, Error> {
-        self.change(|admin, store| Ok((finish(admin.try_balance(&store.servers))?, Goal::Balanced)))
+        self.change(|admin, store| Ok((finish(admin.balance(&store.servers))?, Goal::Balanced)))
     }
 
     /// Waits until all slots have arrived, and every running server serves them. Returns the plan
@@ -304,7 +304,7 @@ impl StoreAdmin {
     /// Only a person may give a group up.
     pub fn give_up(&self, groups: &[u32]) -> Result<Change, Error> {
         self.change(|admin, store| {
-            Ok((finish(admin.try_give_up(&store.servers, groups))?, Goal::GivenUp(groups.into())))
+            Ok((finish(admin.give_up(&store.servers, groups))?, Goal::GivenUp(groups.into())))
         })
     }
 
@@ -359,7 +359,7 @@ fn move_to(
     slots: Vec<Range<Slot>>,
     to: u32,
 ) -> Result<(Plan, Goal), Error> {
-    Ok((finish(admin.try_move_slots(&store.servers, &slots, to))?, Goal::Moved(slots)))
+    Ok((finish(admin.move_slots(&store.servers, &slots, to))?, Goal::Moved(slots)))
 }
 
 fn layout(store: &Survey) -> Option<Layout> {

@@ -205,7 +205,7 @@ fn join_all(
             |own: &Membership| own.plan().group(own.me()).is_some_and(|it| it.servers.is_empty());
         if survey.membership.as_ref().is_none_or(is_restored) {
             check_first(&mut admin, groups[0], password)?;
-            finish(admin.join(groups[0], group))?;
+            finish(admin.join(groups[0], group)).map_err(Error::for_command_line)?;
         }
     }
     links::end_progress(&mut admin);

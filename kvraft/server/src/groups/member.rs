@@ -16,7 +16,7 @@ use kvraft_host::health::{Health, SERVES};
 use kvraft_host::metrics::Kind::{Counter, Gauge, Text};
 use kvraft_host::metrics::{Metric, metric};
 use kvraft_host::{Links, Sockets};
-use kvraft_redis::{Router, Shared, SharedWithGroups};
+use kvraft_redis::{Router, Shared};
 use kvraft_store::group::Layout;
 use kvraft_store::handover::Phase;
 use kvraft_store::sharding::{Answer, Ask, Member, membership};
@@ -29,9 +29,6 @@ use runtime::internal::Reserve;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::rc::Rc;
-
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::member";
 
 type Server = kvraft_host::Server<Store>;
 
@@ -46,7 +43,7 @@ const SPARE_LINKS: usize = 32;
 /// Takes the commands of a server's clients to the groups that have their keys.
 pub(crate) struct Groups {
     pub member: Member,
-    shared: SharedWithGroups,
+    shared: Rc<Shared>,
     outgoing: Outgoing,
     broadcasts: Broadcasts,
     /// Links that others have opened. Unlike the number of a connection, their number is never used
@@ -83,7 +80,6 @@ impl Groups {
         links: impl Sockets + 'static,
         servers: Vec<String>,
     ) -> Self {
-        let shared = SharedWithGroups::new(shared);
         let servers = (0..).map(NodeId::new).zip(servers).collect();
         Self {
             member: Member::new(servers, shared.new_client().get()).with_reliable_links(),

@@ -9,9 +9,6 @@ use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::member::outgoing";
-
 /// After a link has failed, requests to its server fail at once for this time.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 
@@ -183,7 +180,7 @@ impl Outgoing {
                 Ok(()) if !was_opening || link.opening.is_some() => {}
                 Ok(()) if link.asker.is_some() => drop(ended.insert(number, Ok(()))),
                 Ok(()) if failures.remove(&link.address).is_some() => {
-                    log::info!(target: LOG, "reaches {} of another group again", link.address);
+                    log::info!("reaches {} of another group again", link.address);
                 }
                 Ok(()) => {}
             }
@@ -220,7 +217,7 @@ impl Outgoing {
     fn on_failure(&mut self, now: Instant, address: String, why: String) {
         self.by_address.remove(&address);
         if self.failures.get(&address).is_none_or(|(_, last)| *last != why) {
-            log::warn!(target: LOG, "can't reach {address} of another group: {why}");
+            log::warn!("can't reach {address} of another group: {why}");
         }
         self.failures.insert(address, (now, why));
     }

@@ -42,5 +42,5 @@ pub(super) use {copy::Incoming, stage::Stage};
 use super::Response;
 
 /// The response to a command that no group has answered. It may have been done, or may still be
-/// done. A [`Failure`](super::Failure) of its own would break programs that match all of them.
+/// done.
 pub const UNANSWERED: Response = Response::UNANSWERED;

@@ -112,7 +112,7 @@ impl Clients {
         let Occupancy { limit, is_full } = self.count_places(frontend, now);
         if is_full && now >= self.places.next_warning {
             self.places.next_warning = now + WARNING_PAUSE;
-            warn!(target: "runtime::clients",
+            warn!(
                 "refused a client: the limit on open files (ulimit -n) or that on clients allows \
                  {limit} clients"
             );

@@ -20,7 +20,7 @@ pub(super) fn old_folder(folder: &Path, has_list: bool) -> Error {
 
 /// Refuses a data directory without a journal.
 pub(crate) fn check_log(folder: &Path, has_list: bool) -> Result<(), Error> {
-    match Journal::try_exists(folder) {
+    match Journal::exists(folder) {
         Ok(true) => Ok(()),
         Ok(false) => Err(missing_log(folder, has_list)),
         Err(error) => Err(unusable_journal(&error.into(), has_list)),

@@ -216,7 +216,7 @@ fn a_power_cut_leaves_no_folder_that_looks_ready() {
     for folder in recorded.after_power_cuts() {
         match Cluster::load(folder.path(), 0, &servers(), || 6) {
             Ok(Cluster { restored: None, .. }) => {
-                assert!(!Journal::exists(folder.path()));
+                assert!(!Journal::exists(folder.path()).unwrap());
                 empty += 1;
             }
             Ok(_) => {

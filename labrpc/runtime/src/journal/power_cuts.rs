@@ -276,7 +276,7 @@ impl Recorded {
 
 /// Returns the log that a backup finds. It must not take the traces of a power cut for damage.
 fn read_log(folder: &Path, context: &str) -> Vec<(u64, Vec<u8>)> {
-    if !Journal::exists(folder) {
+    if !Journal::exists(folder).unwrap() {
         return Vec::new();
     }
     let reader = super::JournalReader::open(folder).unwrap();

@@ -27,7 +27,6 @@ use std::path::{Path, PathBuf};
 
 /// A place in the files of a journal that can't be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Damage {
     /// This file doesn't exist.
     Missing(PathBuf),
@@ -60,7 +59,6 @@ impl fmt::Display for Damage {
 
 /// A record that a [`JournalReader`] has found.
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub struct Record<'a> {
     /// Its contents.
     pub bytes: &'a [u8],

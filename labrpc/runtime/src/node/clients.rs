@@ -1,6 +1,5 @@
 //! How a node accepts clients.
 
-use super::servers::LOG;
 use super::{Node, Running, tokens};
 use crate::clients::{Admission, Frontend, Hangup, Place};
 use crate::logging::warn;
@@ -55,7 +54,7 @@ where
             let mut stream = match register(socket, client, &self.options, &self.poll) {
                 Ok(stream) => stream,
                 Err(error) => {
-                    warn!(target: LOG, "can't serve a client: {error}");
+                    warn!("can't serve a client: {error}");
                     continue;
                 }
             };

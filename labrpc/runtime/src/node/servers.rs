@@ -19,9 +19,6 @@ use labrpc::recording::{Input, Slice};
 use labrpc::{Context, NodeId, Process, Wire};
 use std::io::ErrorKind;
 
-/// The log target, by which users filter.
-pub(super) const LOG: &str = "runtime::node";
-
 impl<P, F, B> Running<P, F, B>
 where
     P: Process<Message: Wire>,
@@ -39,7 +36,7 @@ where
                 tls.and_then(|tls| Stream::register(socket, tls, self.poll.registry(), token));
             let incoming = stream.map(|stream| Incoming::new(stream, self.state.clock.now()));
             if let Err(error) = incoming.map(|incoming| self.incoming.insert(incoming)) {
-                warn!(target: LOG, "can't serve a connection from a server: {error}");
+                warn!("can't serve a connection from a server: {error}");
             }
         }
     }
@@ -235,7 +232,7 @@ where
 
     pub(super) fn tell_of_removal(&mut self) {
         if self.cluster.standing.is_removed {
-            warn!(target: LOG,
+            warn!(
                 "this server has been removed from its cluster, and serves no clients. Stop it for \
                  good, and then delete its directory"
             );
@@ -251,7 +248,7 @@ where
         if roster.is_some()
             && let Err(why) = self.cluster.mark_listed()
         {
-            warn!(target: LOG, "{why}");
+            warn!("{why}");
         }
         roster
     }
@@ -312,10 +309,10 @@ where
     /// Stores and logs that the folder of another server is refused.
     fn disown(&mut self, server: u16) {
         if let Err(why) = self.cluster.disown(server) {
-            warn!(target: LOG, "{why}");
+            warn!("{why}");
         }
         let number = server + 1;
-        warn!(target: LOG,
+        warn!(
             "server {number} has forgotten writes that it had acknowledged: its directory is an \
              old copy, and is refused from now on"
         );
@@ -334,7 +331,7 @@ where
     /// Logs a warning, unless it was logged lately.
     fn warn_once(&mut self, text: &str) {
         if self.warnings.insert(text, self.state.clock.now()) {
-            warn!(target: LOG, "{text}");
+            warn!("{text}");
         }
     }
 }

@@ -1,6 +1,5 @@
 //! How a node notices a [stall](Stall), and what it does first.
 
-use super::servers::LOG;
 use super::{MAX_EVENTS, Running, Source};
 use crate::clients::{FreezeRule, Frontend, Stall};
 use crate::error::Error;
@@ -72,7 +71,7 @@ where
     #[cold]
     fn recover(&mut self, mut stall: Stall) -> Result<(), Error> {
         if !stall.frozen_for.is_zero() {
-            warn!(target: LOG, "this server was frozen for {:.1?}", stall.frozen_for);
+            warn!("this server was frozen for {:.1?}", stall.frozen_for);
         }
         self.accept_up_to(MAX_WAITING);
         // Only events tell which clients have left. There is room for those of all connections.

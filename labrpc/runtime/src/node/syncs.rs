@@ -20,7 +20,6 @@
 //!   messages.
 
 use super::Running;
-use super::servers::LOG;
 use crate::clients::Frontend;
 use crate::durable;
 use crate::error::Error;
@@ -114,9 +113,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
         // Clients must not wait for a disk that hangs.
         self.clients.close_all();
         if self.has_long_sync() {
-            warn!(target: LOG,
-                "this server stops when its disk answers. `kill -9` loses no answered write"
-            );
+            warn!("this server stops when its disk answers. `kill -9` loses no answered write");
         }
         if self.wait_for_sync()? && self.state.steps_during_sync() && self.state.journal.is_dirty()
         {
@@ -316,7 +313,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
         status.longest_sync = status.longest_sync.max(time);
         status.disk_bytes = self.state.journal.bytes_on_disk();
         if let Some(report) = self.syncs.slow.on_sync(time, now) {
-            warn!(target: LOG, "{report}");
+            warn!("{report}");
         }
     }
 
@@ -351,7 +348,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
         let has_room = self.state.journal.has_room();
         if has_room != self.status.has_room {
             let space = if has_room { "has room again" } else { "is full: writes are refused" };
-            warn!(target: LOG, "the disk {space}");
+            warn!("the disk {space}");
             self.status.has_room = has_room;
             if !has_room {
                 self.state.recording.make_room();

@@ -5,8 +5,8 @@ use crate::{Hosted, Outcome};
 use raft::beyond::Extensions;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-/// Users filter their logs by the path under which they know this package.
-const LOG_TARGET: &str = "kvraft::rsm::server::panics";
+/// The users of the library know only the name `replicated`.
+const LOG: &str = "replicated::server";
 
 impl<S: Hosted, R: Extensions> Server<S, R> {
     /// Applies a read that is not in the log. If the service panics, a server with a gateway goes
@@ -19,7 +19,7 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
         if outcome.is_none() {
             let op = format!("{op:?}");
             log::error!(
-                target: LOG_TARGET,
+                target: LOG,
                 "the service panics at a read, which gets no answer: {op:.1000}"
             );
             self.refused += 1;
@@ -36,7 +36,7 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
         outcome.unwrap_or_else(|panic| {
             let (entry, op) = (self.applied, format!("{op:?}"));
             log::error!(
-                target: if self.host == Host::Program { "replicated::server" } else { LOG_TARGET },
+                target: LOG,
                 "the service panics at entry {entry} of the log: {op:.1000}. All servers have this entry, so each one \
                  ends here. Correct 'apply', so that it answers this operation, and start the new program on all \
                  servers. Nothing is lost"

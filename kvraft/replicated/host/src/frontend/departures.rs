@@ -22,17 +22,15 @@
 //! A protocol applies the rule itself where it lets a client wait without an operation.
 
 use super::{Client, GatewayFrontend};
+use crate::LOG;
 use crate::dispatch::Dispatch;
 use crate::protocol::{Protocol, Server};
 use kvraft_engine::{Hosted, NoAnswer};
 use labrpc::Instant;
-use runtime::internal::{Hangup, MIN_STALL, Stall, log_target};
+use runtime::internal::{Hangup, MIN_STALL, Stall};
 use std::collections::BTreeSet;
 use std::mem;
 use std::time::Duration;
-
-/// The log target, by which users filter.
-const LOG: &str = "replicated::host::departures";
 
 /// An operation may take this much longer for each MiB, because it has to reach the leader.
 const TIME_PER_MIB: Duration = Duration::from_millis(50);
@@ -174,7 +172,7 @@ impl Departures {
     fn maybe_warn(&mut self, now: Instant) {
         if self.warned_at.is_none_or(|at| now >= at + WARNING_PAUSE) {
             self.warned_at = Some(now);
-            log::warn!(target: log_target(LOG),
+            log::warn!(target: LOG,
                 "a client has closed its connection during a long wait, so any commands that it \
                  has left are dropped"
             );

@@ -19,8 +19,6 @@ use serde::{Deserialize, Serialize};
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-const LOG: &str = "replicated::snapshots";
-
 const FORMAT_2: &str =
     "it has format 2, for tables and feeds, which needs a later version of `replicated`";
 
@@ -131,7 +129,7 @@ impl Snapshots {
             Err(why) => why,
         };
         if self.logged_error.as_ref() != Some(&why) {
-            log::error!(target: LOG,
+            log::error!(
                 "the state can't be saved and loaded: {why}. So servers keep their whole log, \
                  which grows. Correct how the state is encoded, and start the new program: nothing \
                  is lost"

@@ -224,7 +224,7 @@ impl Person {
         self.case.group(group).into_iter().map(address).collect()
     }
 
-    async fn change(&mut self, change: Change) -> Result<(), String> {
+    async fn change(&mut self, change: Change) -> Result<(), Box<dyn std::error::Error>> {
         let first = self.addresses(0);
         let overview = self.admin.overview(&first).await?;
         let living: Vec<_> = overview.iter().flat_map(|it| it.plan.living()).collect();

@@ -1,6 +1,5 @@
 //! A link that another server or a command has opened.
 
-use super::LOG;
 use crate::groups::link::Frames;
 use kvraft_store::Command;
 use kvraft_store::sharding::{Ask, Request};
@@ -45,7 +44,7 @@ impl Incoming {
     }
 
     pub(crate) fn close(&mut self, why: &str) {
-        log::warn!(target: LOG, "closed a link from another group: {why}");
+        log::warn!("closed a link from another group: {why}");
         self.is_closing = true;
         self.input = Frames::default();
         self.queue.clear();

@@ -1,6 +1,6 @@
 //! Keeps a server from serving clients once it knows that its group was wiped or given up.
 
-use super::{Groups, LOG};
+use super::Groups;
 use kvraft_store::sharding::{Invalid, TAKEN_FOR_GROUP_FILE};
 use std::fs;
 use std::path::Path;
@@ -45,7 +45,7 @@ impl Groups {
         self.invalid = invalid;
         self.shared.set_refusal(invalid.map(error_for));
         if let Some(why @ (Invalid::TakenForGroup | Invalid::GivenUp)) = invalid {
-            log::error!(target: LOG, "{}", explain(why));
+            log::error!("{}", explain(why));
         }
         let Some(marker) = &self.marker else { return };
         let result = match invalid {
@@ -54,7 +54,7 @@ impl Groups {
             _ => Ok(()),
         };
         if let Err(error) = result {
-            log::error!(target: LOG, "can't change {}: {error}", marker.display());
+            log::error!("can't change {}: {error}", marker.display());
         }
     }
 }

@@ -14,7 +14,6 @@
 //! | `error`, `command_line` | errors for programs, and for users of `kvraft` |
 
 mod capacity;
-mod command_line;
 mod error;
 mod joining;
 mod loss;
@@ -94,10 +93,6 @@ impl From<NoReply> for String {
 }
 
 /// Looks at a store, and changes its plan.
-///
-/// Each change has two functions. [`try_join`](Self::try_join) and its like fail with an [`Error`]
-/// that a program can match. [`join`](Self::join) and its like fail with a text for a user of the
-/// program `kvraft`.
 pub struct Admin<T> {
     /// What sends the requests.
     pub transport: T,
@@ -314,7 +309,7 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Lets some groups give all their slots away. They are removed from the plan then.
-    pub async fn try_leave(&mut self, servers: &[String], numbers: &[u32]) -> Result<Plan, Error> {
+    pub async fn leave(&mut self, servers: &[String], numbers: &[u32]) -> Result<Plan, Error> {
         let now = self.expect_groups(servers).await?;
         let leaving = find_living(&now.plan, numbers)?;
         if leaving.is_empty() {
@@ -326,7 +321,7 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Moves some slots to a group, with the [databases](kvraft_engine::slots::slot_of_database) in them.
-    pub async fn try_move_slots(
+    pub async fn move_slots(
         &mut self,
         servers: &[String],
         slots: &[Range<Slot>],
@@ -346,7 +341,7 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Gives each group the same number of slots.
-    pub async fn try_balance(&mut self, servers: &[String]) -> Result<Plan, Error> {
+    pub async fn balance(&mut self, servers: &[String]) -> Result<Plan, Error> {
         let now = self.expect_groups(servers).await?;
         let mut plan = now.plan.clone();
         spread(&mut plan);

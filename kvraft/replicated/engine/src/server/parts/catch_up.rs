@@ -42,7 +42,6 @@ pub(super) struct Need {
 
 /// The progress of a server that catches up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CatchUp {
     /// What the server does now.
     pub stage: CatchUpStage,
@@ -60,7 +59,6 @@ pub struct CatchUp {
 
 /// What a server does to catch up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum CatchUpStage {
     /// It fetches a snapshot from this server.
     Fetching(NodeId),

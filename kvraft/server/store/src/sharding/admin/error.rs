@@ -104,7 +104,7 @@ impl fmt::Display for Error {
             ErrorKind::NoGroups => ": a join adds a second one",
             ErrorKind::GroupLeaves => ". Another join lets it stay",
             ErrorKind::AddressesInUse(_) => ", give that group up, and start them again",
-            ErrorKind::HasMajority => ". Admin::try_leave gives its keys to the others",
+            ErrorKind::HasMajority => ". Admin::leave gives its keys to the others",
             ErrorKind::NeedsLayout => ". Choose `whole` or `split` for the join",
             ErrorKind::BreaksClients => "; with `force`, it joins nevertheless",
             _ => "",

@@ -31,7 +31,7 @@ impl<T: Transport> Admin<T> {
     ///
     /// A group of this store gets its addresses back, for example after a restore. If it is
     /// leaving, it stays.
-    pub async fn try_join(
+    pub async fn join(
         &mut self,
         store: &[String],
         new: &[String],

@@ -15,11 +15,7 @@ use crate::sharding::{Answer, Ask, Reply, Request};
 impl<T: Transport> Admin<T> {
     /// Declares that some groups are gone for good. The others serve their slots again, without the
     /// keys that only the lost groups had. If all others are leaving, they stay.
-    pub async fn try_give_up(
-        &mut self,
-        servers: &[String],
-        numbers: &[u32],
-    ) -> Result<Plan, Error> {
+    pub async fn give_up(&mut self, servers: &[String], numbers: &[u32]) -> Result<Plan, Error> {
         let previous = self.expect_groups(servers).await?.plan;
         let lost = find_living(&previous, numbers)?;
         if lost.is_empty() {

@@ -219,7 +219,7 @@ fn join(keys: usize, layout: Layout, load: Load) -> Admin<Groups> {
     let groups = Groups { world, load, elapsed: Duration::ZERO, slept: Duration::ZERO };
     let mut admin = Admin::new(groups, 1);
     admin.layout = layout;
-    finish(admin.try_join(&["0".into()], &["1".into()])).unwrap();
+    finish(admin.join(&["0".into()], &["1".into()])).unwrap();
     admin
 }
 
@@ -251,7 +251,7 @@ fn slots_move_slower_under_load_but_are_frozen_no_longer() {
 fn move_database(load: Load) -> f64 {
     let mut admin = join(2_000, Layout::Whole, load);
     admin.transport.run_for(Duration::from_millis(500));
-    finish(admin.try_move_slots(&["0".into()], std::slice::from_ref(&(0..16_384)), 2)).unwrap();
+    finish(admin.move_slots(&["0".into()], std::slice::from_ref(&(0..16_384)), 2)).unwrap();
     admin.transport.finish_moves(0).0
 }
 
