@@ -9,7 +9,7 @@ pub(crate) mod years;
 
 pub use selection::{NotOne, Selection, Unknown, nearest};
 
-use crate::fuzz::{FuzzCase, FuzzTarget, System, Topic};
+use crate::fuzz::{FuzzTarget, System, Topic};
 use crate::internal::MeasureServer;
 use crate::scale::Measure;
 use crate::suites::kvsrv::{self, Scripts};
