@@ -105,7 +105,7 @@ pub trait KvClerk: Process {
     fn reply(&self) -> Option<&str>;
 
     /// Returns why the store has refused the latest operation for good, as for a value that is too
-    /// large. There is no reply then. Only a real cluster asks: scenarios give no reason to refuse.
+    /// large. There is no reply then. A scenario gives no reason to refuse, so it fails.
     fn failure(&self) -> Option<&str> {
         None
     }
@@ -248,6 +248,9 @@ impl<P: KvClerk<Message: Wire + 'static>> KvClerk for Wrapped<P> {
     }
 
     fn reply(&self) -> Option<&str> {
+        if let Some(why) = self.process.failure() {
+            panic!("the store has refused an operation: {why}");
+        }
         self.process.reply()
     }
 }

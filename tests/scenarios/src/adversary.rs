@@ -33,6 +33,7 @@ use harness::property::{FailureKind, NoProgress, Rule, Skipped};
 use harness::run::{Options, Report, Testbed};
 use harness::scenario::Scenario;
 use harness::script::Script;
+use harness::simulation::progress::ProgressCounter;
 use harness::{ENDLESS, NOT_WRITTEN, Outcome};
 use labrpc::{Rng, Trace};
 use load::{Load, Values};
@@ -109,7 +110,7 @@ pub(crate) fn run<C: Testbed>(
     };
     // Only the run that is shown needs a trace. But a run that hangs can't be repeated.
     let mut untraced = options.clone();
-    if !options.progress.as_ref().is_some_and(|it| it.will_stop()) {
+    if !options.progress.as_ref().is_some_and(ProgressCounter::will_stop) {
         (untraced.trace, untraced.record_states) = (Trace::off(), false);
     }
     let runner = |load, steps| run(load, steps, &untraced);

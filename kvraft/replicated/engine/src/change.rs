@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 /// A state that the cluster should reach. The operator
 /// [repeats](super::Gateway::request_change) the request until it is done or refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ChangeRequest {
     /// The committed membership has a new learner. Once that server runs and has caught up, the
     /// leader makes it a voter.
@@ -45,7 +44,6 @@ pub enum ChangeOutcome {
 
 /// The [note](Member::note) of a server that was added. Logs and snapshots contain it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AddedServer {
     /// Where clients reach the server.
     pub address: String,

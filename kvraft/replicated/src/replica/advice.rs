@@ -4,7 +4,7 @@ use super::error::{ServerError, ServerErrorKind as Kind};
 use kvraft_host::operator::client::ClientError;
 use kvraft_host::operator::{AdminError, BackupError, Delay, RestoreError, Unusable};
 use kvraft_host::{DoubtfulName, HostError, Warning, Wording};
-use runtime::internal::Cause;
+use runtime::Cause;
 use runtime::{JournalError, Remedy};
 use std::path::Path;
 

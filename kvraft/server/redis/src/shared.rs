@@ -183,8 +183,8 @@ impl Shared {
         self.time_of_day.get()()
     }
 
-    #[inline]
     /// Returns whether [`use_groups`](Self::use_groups) was called.
+    #[inline]
     pub fn has_groups(&self) -> bool {
         self.layout.get().is_some()
     }

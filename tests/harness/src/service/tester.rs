@@ -8,6 +8,7 @@ use linearizability::Verdict;
 use raft::{Index, Raft};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
@@ -18,6 +19,8 @@ const CLIENTS: [NodeId; 3] = [NodeId::new(3), NodeId::new(4), NodeId::new(5)];
 
 /// How many operations the clients must get done after the faults.
 const OPS_AFTER_FAULTS: usize = 20;
+
+static TESTS: AtomicU32 = AtomicU32::new(0);
 
 /// How many operations the clients of [`test_service`] completed, in the runs of all seeds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,6 +46,8 @@ pub struct Totals {
 ///
 /// Returns how many operations were done and refused. Print or assert these numbers to see whether
 /// `op` tests what you think.
+///
+/// The seeds run on all cores, so the service must be `Sync`.
 ///
 /// Results must not depend on cluster time. `kvraft/examples/lock.rs` tests a service with leases.
 ///
@@ -87,14 +92,18 @@ pub struct Totals {
 /// });
 /// ```
 #[track_caller]
+#[expect(clippy::needless_pass_by_value, reason = "callers make the service for the test")]
 pub fn test_service<S: Service<Reply: PartialEq> + Sync + 'static>(
     service: S,
     seeds: Range<u64>,
     op: impl Fn(&mut Rng) -> S::Op + Clone + Sync + 'static,
 ) -> Totals {
-    let name = std::any::type_name::<S>().split('<').next().unwrap_or_default();
-    let name = name.rsplit("::").next().unwrap_or_default();
-    let page = std::env::temp_dir().join(format!("{name}-{}.html", std::process::id()));
+    // Several tests of one program can fail.
+    let page = std::env::temp_dir().join(format!(
+        "service-{}-{}.html",
+        std::process::id(),
+        TESTS.fetch_add(1, Relaxed)
+    ));
     // A simulation repeats some of its runs.
     let totals_by_seed = Mutex::new(BTreeMap::new());
     let undecided = OnceLock::new();
@@ -119,15 +128,15 @@ pub fn test_service<S: Service<Reply: PartialEq> + Sync + 'static>(
             match check_calls(service.clone(), &clients) {
                 Verdict::Linearizable => {}
                 Verdict::NotLinearizable(violation) => return Err(violation.to_string()),
-                Verdict::Undecided(why) => drop(undecided.set(explain(&why))),
+                Verdict::Undecided(why) => drop(undecided.set((world.seed(), explain(&why)))),
             }
             Ok(())
         })
         .on_failure(viewer::page(page))
         .check();
 
-    if let Some(why) = undecided.get() {
-        panic!("{why}");
+    if let Some((seed, why)) = undecided.get() {
+        panic!("seed {seed}: {why}");
     }
     let mut sum = Totals::default();
     for totals in totals_by_seed.into_inner().expect("no panic").values() {

@@ -3,8 +3,7 @@
 use super::toolkit::{Stop, bad};
 use super::{DEFAULT_DETERMINISM_SEEDS, DEFAULT_SEEDS};
 use clap::{Arg, Command};
-use scenarios::catalogue::Origin;
-use scenarios::catalogue::{Case, Catalogue};
+use scenarios::catalogue::{Case, Catalogue, Origin};
 use std::ffi::OsString;
 
 /// The commands and options that only solutions in Rust have.

@@ -120,7 +120,9 @@ impl Serialize for Subject {
 impl<'de> Deserialize<'de> for Subject {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let name = String::deserialize(from)?;
-        let unknown = || de::Error::custom(format_args!("unknown system `{name}`"));
+        let names = Self::all().map(Self::name).collect::<Vec<_>>().join(", ");
+        let unknown =
+            || de::Error::custom(format_args!("unknown system `{name}`: use one of {names}"));
         Self::all().find(|it| it.name() == name).ok_or_else(unknown)
     }
 }

@@ -177,12 +177,13 @@ fn failure<S: Service<Reply: PartialEq> + Sync + 'static>(
     let message = panic.downcast_ref::<String>().expect("a failure has a message").clone();
     let page = message.split("open ").last().unwrap().split_once(" in a browser");
     let (page, _) = page.unwrap_or_else(|| panic!("no page: {message}"));
+    assert!(fs::read_to_string(page).unwrap().contains("<title>"));
     fs::remove_file(page).unwrap();
     message
 }
 
 #[test]
-fn a_failure_names_the_property_and_a_page() {
+fn a_failure_names_its_reason_and_a_page() {
     let expected = [
         (Bug::NoSessions, "Add was done without a session"),
         (Bug::ForgetsSessions, "not linearizable"),

@@ -28,7 +28,6 @@ const IS_ADDRESS_OF: &str = " is the address of server ";
 /// Why a leader refuses a [request](super::ChangeRequest) for good.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
-#[non_exhaustive]
 pub enum RefusalReason {
     /// Other clusters know this one by its addresses, so a server can only be replaced in place.
     FixedAddresses,
@@ -57,7 +56,6 @@ pub enum RefusalReason {
 /// What a [request](super::ChangeRequest) or an added server waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
-#[non_exhaustive]
 pub enum WaitReason {
     /// The change, or an earlier one, isn't committed yet.
     Uncommitted,

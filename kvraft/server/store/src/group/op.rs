@@ -15,7 +15,6 @@ pub const LEVEL: u16 = 2;
 /// An operation of a group. All but [`Client`](GroupOp::Client) can be done twice, and respond with
 /// [`Response::Stored`] unless they say otherwise. Each can be [refused](Refusal).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum GroupOp {
     /// Does a client's command, if the group serves all its slots under the numbers of the route.
     ///
@@ -178,7 +177,6 @@ pub struct Parcel {
 /// Why a group hasn't done an operation. In a refused outcome, it is encoded as a
 /// [`Response::Value`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Refusal {
     /// The group knows higher numbers than the route has: these slots, with their numbers and
     /// owners. So it will never do the command under this route.

@@ -26,7 +26,6 @@ pub struct Request {
 
 /// What a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Ask {
     /// Pass a [`Command::Group`] to the leader.
     Do(OnceOp<Command>),
@@ -59,7 +58,6 @@ pub struct Reply {
 
 /// The answer in a [`Reply`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Answer {
     /// The operation is done.
     Done(Response),
@@ -124,7 +122,6 @@ impl From<Result<Outcome<Response>, NoAnswer>> for Answer {
 
 /// What a server's replica has. It may be behind, but all of this was once true.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Survey {
     /// The addresses of the servers of its cluster.
     pub servers: Vec<String>,

@@ -195,11 +195,6 @@ impl GroupLab {
     }
 
     /// Gives an order once, through any group of the store. It may take effect although it fails.
-    pub async fn try_order(&self, order: &Order) -> Result<(), String> {
-        self.give_order(order).await.map_err(|error| error.to_string())
-    }
-
-    /// Does what [`try_order`](Self::try_order) does, with an error that has a kind.
     pub async fn give_order(&self, order: &Order) -> Result<(), admin::Error> {
         let mut members = self.members();
         members.retain(|it| !matches!(order, Order::Join(new) if new == it));
@@ -231,7 +226,7 @@ impl GroupLab {
     /// Repeats an order until it succeeds.
     pub async fn order(&self, order: Order) -> Outcome {
         let end = self.now() + LIMIT;
-        while let Err(why) = self.try_order(&order).await {
+        while let Err(why) = self.give_order(&order).await {
             ensure!(self.now() < end, "progress", "after {LIMIT:?}, {order:?} still fails: {why}");
             self.sleep_ms(100).await;
         }

@@ -168,7 +168,7 @@ async fn give_orders(lab: GroupLab, stop: Rc<Cell<bool>>, lost: Rc<Cell<Option<u
             _ => Order::Move(lab.rng(some_slots), member),
         };
         // Among faults, an order may fail.
-        lab.try_order(&order).await.ok();
+        lab.give_order(&order).await.ok();
         lab.sleep_ms(10 + lab.below(longest_pause)).await;
     }
 }

@@ -62,7 +62,7 @@ pub(crate) async fn lost_groups_server(lab: GroupLab) -> Outcome {
 
     let rebuilt = lab.cluster_mut().add_group(Some(lost));
     lab.sleep_ms(1_000).await;
-    let result = lab.try_order(&Order::Join(rebuilt)).await;
+    let result = lab.give_order(&Order::Join(rebuilt)).await;
     ensure!(result.is_err(), "names of groups", "a cluster has joined at the addresses of a group");
     // The lost group would answer in the same way while it applies its log after a restart.
     let [store, hidden] = [2, lost].map(|group| lab.cluster().addresses(group));
