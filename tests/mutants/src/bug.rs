@@ -149,15 +149,18 @@ impl Bug {
     }
 
     /// Returns the packages whose tests look for the bug. Those of `kvraft-server` run the servers
-    /// of `replicated`, and `kvraft-store` has the integration tests of the engine.
+    /// of `replicated`, and include the integration tests of the engine and the store.
     pub(crate) fn tested_packages(&self) -> Vec<&str> {
         let mut packages = vec![match self.package.as_str() {
             "replicated" => "kvraft-server",
-            _ if self.needs_engine() => "kvraft-store",
+            _ if self.needs_engine() => "kvraft-server",
             package => package,
         }];
         if self.changes(ENGINE) {
             packages.push("kvraft-engine");
+        }
+        if self.changes(STORE) {
+            packages.push("kvraft-store");
         }
         packages
     }
@@ -338,11 +341,11 @@ mod tests {
             Bug::parse(Path::new("bugs/kvraft/m.patch"), &text).unwrap()
         };
         let bug = changing("kvraft/replicated/engine/src/lib.rs");
-        assert_eq!(bug.tested_packages(), ["kvraft-store", "kvraft-engine"]);
+        assert_eq!(bug.tested_packages(), ["kvraft-server", "kvraft-engine"]);
         assert!(bug.needs_engine() && !bug.only_groups);
         for file in ["group/plan.rs", "sharding/router.rs"] {
             let bug = changing(&format!("kvraft/server/store/src/{file}"));
-            assert_eq!(bug.tested_packages(), ["kvraft-store"]);
+            assert_eq!(bug.tested_packages(), ["kvraft-server", "kvraft-store"]);
             assert!(bug.needs_engine() && bug.only_groups);
         }
         let bug = changing("kvraft/src/rsm/server/reads.rs");

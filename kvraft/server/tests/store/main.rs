@@ -36,11 +36,11 @@ mod trial_loads;
 mod watch;
 
 // The engine must pass the scripts of lab 3's server.
-#[path = "../../../../tests/all/purse.rs"]
+#[path = "../../../tests/all/purse.rs"]
 mod purse;
-#[path = "../../../../tests/all/raft_setup.rs"]
+#[path = "../../../tests/all/raft_setup.rs"]
 mod raft_setup;
-#[path = "../../../../tests/all/scripted_raft.rs"]
+#[path = "../../../tests/all/scripted_raft.rs"]
 mod scripted_raft;
-#[path = "../../../../tests/all/server_runner.rs"]
+#[path = "../../../tests/all/server_runner.rs"]
 mod server_runner;

@@ -1,13 +1,13 @@
 //! Golden scripts for a single server of the engine: those of lab 3, and those in which it differs.
 
 mod any_server {
-    crate::scripts_of_any_server!("../../tests/scripts/any_server");
+    crate::scripts_of_any_server!("../tests/scripts/any_server");
 }
 
 mod engine {
     use crate::server_runner::ScriptRunner;
 
-    support::scripts! { ScriptRunner, "tests/scripts", every_script_is_run:
+    support::scripts! { ScriptRunner, "tests/store/scripts", every_script_is_run:
         a_long_uncommitted_tail_does_not_cause_constant_snapshots
         a_read_in_progress_is_not_started_again
         a_restart_restores_state_and_sessions
