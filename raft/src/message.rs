@@ -61,6 +61,18 @@ pub enum Message {
         /// The sender's latest committed configuration.
         members: Members,
     },
+    /// A leader asks whether the receiver could take over, before it stops taking commands.
+    CanLead {
+        /// The leader's term.
+        term: Term,
+        /// The receiver must have applied this entry.
+        index: Index,
+    },
+    /// The reply to [`CanLead`](Self::CanLead). A server that can't lead sends none.
+    ReadyToLead {
+        /// The sender's term.
+        term: Term,
+    },
 }
 
 /// The arguments of the `RequestVote` RPC (figure 2).
@@ -267,7 +279,10 @@ impl Message {
             Self::PreVoteReply(m) => m.term,
             Self::Rejoin(_) => Term::default(),
             Self::RejoinReply(m) => m.term,
-            Self::TimeoutNow { term } | Self::Removed { term, .. } => *term,
+            Self::TimeoutNow { term }
+            | Self::Removed { term, .. }
+            | Self::CanLead { term, .. }
+            | Self::ReadyToLead { term } => *term,
         }
     }
 }
@@ -286,6 +301,12 @@ impl fmt::Debug for Message {
             Self::Rejoin(m) => m.fmt(f),
             Self::RejoinReply(m) => m.fmt(f),
             Self::TimeoutNow { term } => f.debug_struct("TimeoutNow").field("term", term).finish(),
+            Self::CanLead { term, index } => {
+                f.debug_struct("CanLead").field("term", term).field("index", index).finish()
+            }
+            Self::ReadyToLead { term } => {
+                f.debug_struct("ReadyToLead").field("term", term).finish()
+            }
             Self::Removed { term, members } => {
                 f.debug_struct("Removed").field("term", term).field("members", members).finish()
             }
@@ -340,13 +361,15 @@ impl Wire for Message {
             | Self::InstallSnapshot(_)
             | Self::PreVote(_)
             | Self::Rejoin(_)
-            | Self::TimeoutNow { .. } => Kind::Request,
+            | Self::TimeoutNow { .. }
+            | Self::CanLead { .. } => Kind::Request,
             Self::RequestVoteReply(_)
             | Self::AppendEntriesReply(_)
             | Self::InstallSnapshotReply(_)
             | Self::PreVoteReply(_)
             | Self::RejoinReply(_)
-            | Self::Removed { .. } => Kind::Reply,
+            | Self::Removed { .. }
+            | Self::ReadyToLead { .. } => Kind::Reply,
         }
     }
 

@@ -197,10 +197,12 @@ impl Raft {
             Message::PreVoteReply(reply) if is_current && reply.granted => {
                 self.on_pre_vote_granted(cx, slot);
             }
-            Message::TimeoutNow { .. } if is_current && self.node.leader == Some(from) => {
-                self.timeout_now(cx);
+            Message::PreVoteReply(_) => {}
+            Message::CanLead { .. } | Message::ReadyToLead { .. } | Message::TimeoutNow { .. } => {
+                if is_current {
+                    self.on_transfer_message(cx, from, slot, &message);
+                }
             }
-            Message::PreVoteReply(_) | Message::TimeoutNow { .. } => {}
             Message::Rejoin(_) | Message::RejoinReply(_) | Message::Removed { .. } => {
                 unreachable!("`admit` has handled {message:?}")
             }

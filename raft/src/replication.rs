@@ -52,6 +52,7 @@ use crate::read::Reads;
 use crate::storage;
 use crate::types::{COMMAND_LIMIT, Config, Index, LogId, Term};
 use crate::validation::InvalidMessage;
+use labrpc::Instant;
 use progress::{Append, Progress, ProgressState, total_bytes};
 use serde::{Deserialize, Serialize};
 
@@ -69,6 +70,9 @@ pub(crate) struct Leader {
     record: Vec<u8>,
     #[serde(skip)]
     pub transfer: Option<Transfer>,
+    /// Until when no transfer may stop the commands again.
+    #[serde(skip)]
+    pub serves_until: Option<Instant>,
 }
 
 impl Leader {
@@ -80,6 +84,7 @@ impl Leader {
             reads: Reads::new(node.peers.len()),
             record: Vec::new(),
             transfer: None,
+            serves_until: None,
         };
         node.timers.replied.fill(cx.now);
         node.timers.lags.clear();
@@ -180,7 +185,7 @@ impl Leader {
 
     /// Sends an append without entries, which also carries the current round of `read`. It replaces
     /// the next heartbeat or probe, but doesn't delay the retry of entries or of a snapshot.
-    fn send_heartbeat(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
+    pub(crate) fn send_heartbeat(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
         let follower = &self.followers[slot];
         match follower.state {
             ProgressState::Probing { prev } => return self.probe(node, cx, slot, prev),
@@ -310,7 +315,7 @@ impl Leader {
             self.reads.maybe_confirm(node);
             self.maybe_start_round(node, cx);
         }
-        self.maybe_hand_over(node, cx, slot);
+        self.advance_transfer(node, cx, slot);
         Ok(())
     }
 

@@ -120,6 +120,8 @@ impl Node {
             | Message::Rejoin(_)
             | Message::RejoinReply(_)
             | Message::TimeoutNow { .. }
+            | Message::CanLead { .. }
+            | Message::ReadyToLead { .. }
             | Message::Removed { .. } => {}
         }
         Ok(slot)

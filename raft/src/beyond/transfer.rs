@@ -1,26 +1,35 @@
 //! Leadership transfer (section 3.10 of the dissertation).
 //!
-//! The leader stops taking commands, so that a follower can get its whole log. It then sends that
-//! follower `TimeoutNow`. The follower starts an election, which it wins unless messages are lost.
+//! 1. The leader asks a follower whether it could lead: `CanLead`. It goes on taking commands, so a
+//!    follower that is dead, far behind or busy with applying costs no outage.
+//! 2. After `ReadyToLead`, the leader stops taking commands, so that the follower gets its whole
+//!    log.
+//! 3. It sends `TimeoutNow`. The follower starts an election, which it wins unless messages are
+//!    lost.
 
 use crate::message::Message;
 use crate::node::{Cx, Node};
 use crate::raft::{Raft, Role};
 use crate::replication::Leader;
-use crate::types::NotLeader;
+use crate::types::{Index, NotLeader};
 use labrpc::{Context, Instant, NodeId};
 use std::fmt;
+
+/// After a pause in vain, the leader takes commands for this many election timeouts.
+const TIMEOUTS_BETWEEN_PAUSES: u32 = 4;
 
 impl Raft {
     /// Begins to hand this server's leadership to the voter `to`.
     ///
-    /// The leader sends `to` the entries that it lacks, and then lets it start an election. Until
-    /// then, [`propose`](crate::Consensus::propose) and [`change`](crate::Raft::change) fail
-    /// as on a follower of `to`, except for the first command of a term. Reads go on.
+    /// The leader waits until `to` answers, and has applied the committed entries. It then pauses:
+    /// [`propose`](crate::Consensus::propose) and [`change`](crate::Raft::change) fail as on a
+    /// follower of `to`, except for the first command of a term. It sends `to` the last entries,
+    /// and lets it start an election. Reads go on.
     ///
-    /// If this server still leads after the longest election timeout, it gives up and takes
-    /// commands again: see [`successor`](Self::successor). A further call replaces the transfer,
-    /// and one with this server's own id ends it. An election that it has caused may still follow.
+    /// The leader gives up if the wait or the pause takes the longest election timeout: see
+    /// [`successor`](Self::successor). A further call never extends a pause, and the next pause
+    /// begins four such timeouts later at the earliest. A call with this server's own id ends the
+    /// transfer. An election that it has caused may still follow.
     pub fn transfer_leadership(
         &mut self,
         cx: &mut Context<'_, Message>,
@@ -32,27 +41,52 @@ impl Raft {
         if !self.node.current_configuration().is_voter(to) {
             return Err(TransferError::NotVoter(to));
         }
-        leader.begin_transfer(&self.node, cx, to);
+        leader.begin_transfer(&mut self.node, cx, to);
         Ok(())
     }
 
     /// Returns the server to which this leader is [transferring](Self::transfer_leadership) its
     /// leadership.
-    #[inline]
     pub fn successor(&self) -> Option<NodeId> {
         let Role::Leader(leader) = &self.role else { return None };
-        leader.successor(&self.node)
+        leader.transfer.map(|transfer| self.node.peers[transfer.slot])
     }
 
-    /// Returns the error for a new entry during a transfer. A leader's first command passes, so
-    /// that a service can rely on its no-op.
+    /// Returns the error for a new entry during a pause. A leader's first command passes, so that a
+    /// service can rely on its no-op.
     #[inline]
     pub(crate) fn check_no_transfer(&self) -> Result<(), NotLeader> {
-        match self.successor() {
-            Some(to) if self.node.log.last().term == self.node.term() => {
-                Err(NotLeader { leader: Some(to) })
+        if let Role::Leader(leader) = &self.role
+            && let Some(Transfer { slot, stage: Stage::Paused, .. }) = leader.transfer
+            && self.node.log.last().term == self.node.term()
+        {
+            return Err(NotLeader { leader: Some(self.node.peers[slot]) });
+        }
+        Ok(())
+    }
+
+    /// Handles one of the three messages, if it is of the current term.
+    pub(crate) fn on_transfer_message(
+        &mut self,
+        cx: &mut Cx<'_>,
+        from: NodeId,
+        slot: usize,
+        message: &Message,
+    ) {
+        let node = &self.node;
+        let may_lead = self.role == Role::Follower
+            && node.leader == Some(from)
+            && node.may_vote()
+            && node.is_voter();
+        match (message, &mut self.role) {
+            (Message::CanLead { index, .. }, _) if may_lead && node.last_applied >= *index => {
+                cx.send(from, Message::ReadyToLead { term: node.term() });
             }
-            _ => Ok(()),
+            (Message::ReadyToLead { .. }, Role::Leader(leader)) => {
+                leader.maybe_pause(node, cx, slot)
+            }
+            (Message::TimeoutNow { .. }, _) if may_lead => self.timeout_now(cx),
+            _ => {}
         }
     }
 
@@ -89,39 +123,70 @@ impl std::error::Error for TransferError {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Transfer {
     slot: usize,
+    stage: Stage,
     give_up: Instant,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Stage {
+    /// The leader asks whether the successor has applied what was committed a moment ago. Under
+    /// load, it never has the very latest entry.
+    Asking {
+        index: Index,
+        since: Instant,
+    },
+    Paused,
 }
 
 impl Leader {
     /// Begins a transfer to the voter `to`, in place of any other. If that is this server, there is
     /// no transfer afterwards.
-    pub(crate) fn begin_transfer(&mut self, node: &Node, cx: &mut Cx<'_>, to: NodeId) {
-        let give_up = cx.now + node.config.election_timeout.end;
-        let slot = node.peers.iter().position(|peer| *peer == to);
-        self.transfer = slot.map(|slot| Transfer { slot, give_up });
-        let Some(slot) = slot else { return };
-        cx.note("began a transfer", format_args!("to {to}"));
-        // A new leader may be about to propose its no-op. A candidate without it would lose.
-        if node.log.last().term == node.term() {
-            self.maybe_hand_over(node, cx, slot);
+    fn begin_transfer(&mut self, node: &mut Node, cx: &mut Cx<'_>, to: NodeId) {
+        let Some(slot) = node.peers.iter().position(|peer| *peer == to) else {
+            self.transfer = None;
+            return;
+        };
+        let earliest_pause = cx.now.max(self.serves_until.unwrap_or(cx.now));
+        let give_up = earliest_pause + node.config.election_timeout.end;
+        match &mut self.transfer {
+            Some(Transfer { slot: same, stage: Stage::Paused, .. }) if *same == slot => {}
+            Some(transfer) if transfer.slot == slot => transfer.give_up = give_up,
+            _ => {
+                cx.note("began a transfer", format_args!("to {to}"));
+                let stage = Stage::Asking { index: node.commit_index, since: cx.now };
+                self.transfer = Some(Transfer { slot, stage, give_up });
+                self.send_heartbeat(node, cx, slot);
+            }
         }
     }
 
-    /// Returns the server to which a transfer is under way.
+    /// Sends the successor its next message. Each of its replies leads here, so a lost message is
+    /// repeated after the next heartbeat.
     #[inline]
-    pub(crate) fn successor(&self, node: &Node) -> Option<NodeId> {
-        self.transfer.map(|transfer| node.peers[transfer.slot])
+    pub(crate) fn advance_transfer(&mut self, node: &Node, cx: &mut Cx<'_>, slot: usize) {
+        let Some(transfer) = &mut self.transfer else { return };
+        if transfer.slot != slot || cx.now >= transfer.give_up {
+            return;
+        }
+        let (to, term, follower) = (node.peers[slot], node.term(), &self.followers[slot]);
+        if let Stage::Asking { index, since } = &mut transfer.stage {
+            if cx.now >= *since + 2 * node.config.heartbeat {
+                (*index, *since) = (node.commit_index, cx.now);
+            }
+            cx.send(to, Message::CanLead { term, index: *index });
+        } else if follower.is_idle() && follower.match_index == node.log.last().index {
+            cx.send(to, Message::TimeoutNow { term });
+        }
     }
 
-    /// Tells a follower to start an election, if it is the successor and has the whole log. Each of
-    /// its replies leads here, so a lost message is repeated after the next heartbeat.
-    #[inline]
-    pub(crate) fn maybe_hand_over(&self, node: &Node, cx: &mut Cx<'_>, slot: usize) {
-        if self.transfer.is_some_and(|it| it.slot == slot && cx.now < it.give_up)
-            && self.followers[slot].is_idle()
-            && self.followers[slot].match_index == node.log.last().index
-        {
-            cx.send(node.peers[slot], Message::TimeoutNow { term: node.term() });
+    fn maybe_pause(&mut self, node: &Node, cx: &mut Cx<'_>, slot: usize) {
+        let is_asked = self.transfer.is_some_and(|it| it.slot == slot && it.stage != Stage::Paused);
+        if is_asked && self.serves_until.is_none_or(|until| cx.now >= until) {
+            let timeout = node.config.election_timeout.end;
+            let give_up = cx.now + timeout;
+            self.transfer = Some(Transfer { slot, stage: Stage::Paused, give_up });
+            self.serves_until = Some(give_up + TIMEOUTS_BETWEEN_PAUSES * timeout);
+            self.advance_transfer(node, cx, slot);
         }
     }
 

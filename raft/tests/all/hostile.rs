@@ -213,7 +213,10 @@ fn set_term(message: &mut Message, term: Term) {
         Message::PreVoteReply(m) => &mut m.term,
         Message::Rejoin(_) => return,
         Message::RejoinReply(m) => &mut m.term,
-        Message::TimeoutNow { term } | Message::Removed { term, .. } => term,
+        Message::TimeoutNow { term }
+        | Message::Removed { term, .. }
+        | Message::CanLead { term, .. }
+        | Message::ReadyToLead { term } => term,
     } = term;
 }
 
@@ -293,7 +296,11 @@ fn message() -> impl Strategy<Value = Message> {
         1 => (term(), id(), state).prop_map(|(term, last, state)| {
             Message::InstallSnapshot(InstallSnapshot { term, last, state, members: None })
         }),
-        1 => term().prop_map(|term| Message::TimeoutNow { term }),
+        1 => (term(), index(), 0..3).prop_map(|(term, index, which)| match which {
+            0 => Message::CanLead { term, index },
+            1 => Message::ReadyToLead { term },
+            _ => Message::TimeoutNow { term },
+        }),
         1 => (term(), prop::option::of(index())).prop_map(|(term, matched)| {
             Message::InstallSnapshotReply(InstallSnapshotReply { term, matched })
         }),

@@ -60,7 +60,7 @@ impl Cluster {
         let (leader, next) = (self.leader().unwrap(), self.rng.pick(&voters).unwrap().id);
         self.propose(leader).unwrap();
         self.transfer(leader, next).unwrap();
-        self.run(&(0..self.servers.len()).collect::<Vec<_>>(), 50);
+        self.run(&(0..self.servers.len()).collect::<Vec<_>>(), 150);
         assert_eq!(self.leader(), Some(self.at(next)), "transfer");
     }
 
@@ -219,10 +219,9 @@ fn a_transfer_waits_for_a_follower_that_needs_a_snapshot() {
     let mut cluster = with_learner();
     cluster.snapshot_message(b"");
     cluster.transfer(0, id(2)).unwrap();
-    let refusal = NotLeader { leader: Some(id(2)) };
-    assert_eq!(cluster.propose(0), Err(refusal));
-    assert_eq!(cluster.change(0, &Change::Remove(id(3))), Err(ChangeError::NotLeader(refusal)));
+    cluster.propose(0).unwrap();
     cluster.run(&ALL, 300);
+    let refusal = NotLeader { leader: Some(id(2)) };
     assert_eq!(cluster.leader(), Some(2));
     assert_eq!(cluster.servers[2].raft.status().term, Term::new(2));
     assert_eq!(cluster.transfer(0, id(1)), Err(TransferError::NotLeader(refusal)));
@@ -242,20 +241,61 @@ fn a_transfer_repeats_a_lost_message_also_without_pre_votes() {
 }
 
 #[test]
-fn a_transfer_to_a_dead_server_ends_by_itself_or_on_request() {
+fn a_transfer_to_a_dead_server_stops_no_command_and_ends_by_itself_or_on_request() {
     let mut cluster = with_learner();
     for other in [3, 4] {
         assert_eq!(cluster.transfer(0, id(other)), Err(TransferError::NotVoter(id(other))));
     }
     cluster.transfer(0, id(2)).unwrap();
-    cluster.run(&[0, 1], 700);
+    for _ in 0..7 {
+        cluster.run(&[0, 1], 100);
+        cluster.propose(0).unwrap();
+    }
     assert_eq!(cluster.servers[0].raft.successor(), Some(id(2)));
     cluster.run(&[0, 1], 200);
     assert_eq!(cluster.servers[0].raft.successor(), None);
-    cluster.propose(0).unwrap();
     cluster.transfer(0, id(2)).unwrap();
     cluster.transfer(0, id(0)).unwrap();
-    cluster.propose(0).unwrap();
+    assert_eq!(cluster.servers[0].raft.successor(), None);
+}
+
+#[test]
+fn only_a_server_that_has_applied_its_log_is_ready_to_lead() {
+    let mut cluster = with_learner();
+    let Server { raft, driver, applied, .. } = &mut cluster.servers[1];
+    for (index, replies) in [(applied.next(), 0), (*applied, 1)] {
+        raft.on_message(
+            &mut driver.cx(),
+            id(0),
+            Message::CanLead { term: raft.status().term, index },
+        );
+        assert_eq!(driver.sent.len(), replies);
+    }
+}
+
+#[test]
+fn repeated_transfers_extend_no_pause() {
+    let mut cluster = with_learner();
+    let mut refusals = 0;
+    for round in 0..100 {
+        // Each successor dies as soon as it is ready.
+        let successor = id(1 + round / 5 % 2);
+        cluster.transfer(0, successor).unwrap();
+        let Server { raft, driver, .. } = &mut cluster.servers[0];
+        raft.on_message(
+            &mut driver.cx(),
+            successor,
+            Message::ReadyToLead { term: raft.status().term },
+        );
+        driver.sent.clear();
+        if cluster.propose(0).is_err() {
+            refusals += 1;
+            let refusal = ChangeError::NotLeader(NotLeader { leader: Some(successor) });
+            assert_eq!(cluster.change(0, &Change::Remove(id(3))), Err(refusal));
+        }
+        cluster.run(&[0, 2 - round / 5 % 2], 100);
+    }
+    assert!((1..=20).contains(&refusals), "{refusals} of 100 commands are refused");
 }
 
 #[test]
@@ -264,6 +304,9 @@ fn a_transfer_lets_the_first_command_of_a_term_pass() {
     stand(&mut cluster, 1);
     cluster.run(&ALL, 10);
     cluster.transfer(1, id(2)).unwrap();
+    let Server { raft, driver, .. } = &mut cluster.servers[1];
+    raft.on_message(&mut driver.cx(), id(2), Message::ReadyToLead { term: raft.status().term });
+    driver.sent.clear();
     assert!(cluster.propose(1).is_ok() && cluster.propose(1).is_err());
     cluster.run(&ALL, 200);
     assert_eq!(cluster.leader(), Some(2));
