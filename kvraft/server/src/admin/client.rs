@@ -43,7 +43,7 @@ pub(crate) fn check_version(info: &Info) -> Result<(), Failure> {
     let Some(version) = info.get("kvraft_version") else { return Ok(()) };
     let mut numbers = version.split('.').map(str::parse::<u32>);
     match (numbers.next(), numbers.next()) {
-        (Some(Ok(0)), Some(Ok(..8))) => Err(Failure::Outdated(format!(
+        (Some(Ok(0)), Some(Ok(..8))) => Err(Failure::Unusable(format!(
             "it has version {version}, which this program can't manage: upgrade it to 0.8.0 first"
         ))),
         _ => Ok(()),
@@ -53,7 +53,7 @@ pub(crate) fn check_version(info: &Info) -> Result<(), Failure> {
 /// Fails if one of the servers is [outdated](check_version).
 pub(crate) fn check_versions(states: &[State]) -> Result<(), String> {
     for (server, state) in states {
-        if let Err(Failure::Outdated(why)) = state {
+        if let Err(Failure::Unusable(why)) = state {
             return Err(format!("{server}: {why}"));
         }
     }
@@ -190,6 +190,7 @@ impl Client {
     pub(super) fn into_link(mut self) -> Result<Self, Failure> {
         let Err(error) = self.command(&[link::COMMAND]) else { return Ok(self) };
         match error.error_reply() {
+            Some(line) if is_no_store(line) => Err(Failure::Unusable(link::explain(line))),
             Some(line) => Err(Failure::Refusal(link::explain(line))),
             None => Err(Failure::of(error)),
         }
@@ -233,8 +234,8 @@ pub enum Failure {
         text: String,
         cause: String,
     },
-    /// The server has a version before 0.8.0.
-    Outdated(String),
+    /// The server has a version before 0.8.0, or is no store. Waiting doesn't help.
+    Unusable(String),
     Removed,
 }
 
@@ -265,11 +266,16 @@ impl Failure {
         match self {
             Self::Silence(text)
             | Self::Refusal(text)
-            | Self::Outdated(text)
+            | Self::Unusable(text)
             | Self::Denied { text, .. } => text,
             Self::Removed => REMOVED,
         }
     }
+}
+
+fn is_no_store(line: &str) -> bool {
+    ErrorReply::parse_line(line)
+        .is_some_and(|it| it == ErrorReply::NoKeys || it.is_unknown_command())
 }
 
 fn is_denial(error: &ClientError) -> bool {

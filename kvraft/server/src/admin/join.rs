@@ -138,7 +138,7 @@ pub(crate) fn choose_layout(
     if let Some(message) = conflict {
         return Err(Error::new(ErrorKind::Invalid, message));
     }
-    check_versions(&operator.states(servers))?;
+    check_versions(&operator.states(servers)).map_err(|why| Error::new(ErrorKind::Invalid, why))?;
     let layout = match known {
         Some(layout) => layout,
         None if options.database_0 != Some(Database0::Split) => Layout::Whole,

@@ -20,8 +20,8 @@ pub(crate) type Admin = admin::Admin<Links>;
 /// Links to servers, by their addresses. Each request blocks the thread.
 pub(crate) struct Links {
     pub(super) operator: Operator,
-    /// The last server that has refused the password or the certificates, with the cause.
-    pub(super) denial: Option<String>,
+    /// The last failure of a server that a repetition can't mend.
+    pub(super) lasting_failure: Option<Error>,
     /// Whether a server has taken a link or been silent, so that a repetition may succeed.
     may_wait: bool,
     open: BTreeMap<String, Client>,
@@ -44,7 +44,14 @@ impl Links {
             client.into_link()
         });
         match &result {
-            Err(Failure::Denied { cause, .. }) => self.denial = Some(format!("{server}: {cause}")),
+            Err(Failure::Denied { cause, .. }) => {
+                self.lasting_failure =
+                    Some(Error::new(ErrorKind::Denied, format!("{server}: {cause}")));
+            }
+            Err(Failure::Unusable(why)) => {
+                self.lasting_failure =
+                    Some(Error::new(ErrorKind::Invalid, format!("{server}: {why}")));
+            }
             Err(why) if why.text() == NO_REPLY => self.retry.show(&format!("{server}: {why}")),
             _ => {}
         }
@@ -111,7 +118,8 @@ impl Transport for Links {
 pub(crate) fn connect(operator: Operator) -> Result<Admin, String> {
     let (open, progress, began) = (BTreeMap::new(), operator.progress(), Instant::now());
     let retry = operator.retry(operator.timeout);
-    let links = Links { operator, denial: None, may_wait: false, open, progress, retry, began };
+    let links =
+        Links { operator, lasting_failure: None, may_wait: false, open, progress, retry, began };
     let seed = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
     Ok(Admin::new(links, seed))
 }

@@ -59,7 +59,7 @@ impl Losses {
             return Ok(infos);
         }
         let states = operator.states(&cluster.servers);
-        check_versions(&states)?;
+        check_versions(&states).map_err(|why| Error::new(ErrorKind::Invalid, why))?;
         if states.iter().all(|(_, info)| info.is_err()) {
             let servers = cluster.servers.join(",");
             let why = format!("{servers} didn't say in time what clients have sent");

@@ -55,10 +55,10 @@ pub(crate) fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Ove
         progress(&left);
         if let Some(deadline) = operator.deadline {
             // The slots of a group that refuses the login would seem to move forever.
-            if let Some(denial) = admin.transport.denial.take()
+            if let Some(lasting) = admin.transport.lasting_failure.take()
                 && overview.surveys.values().any(Result::is_err)
             {
-                return Err(Error::new(ErrorKind::Denied, denial));
+                return Err(lasting);
             }
             if Instant::now() + PAUSE >= deadline {
                 return Err(Error::new(ErrorKind::StillMoving, format!("{left}. Wait again")));

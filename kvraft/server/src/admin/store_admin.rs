@@ -254,8 +254,8 @@ impl StoreAdmin {
                 ErrorKind::Other | ErrorKind::BreaksClients if is_late => {}
                 _ => return Err(error),
             }
-            if let Some(denial) = admin.transport.denial.take() {
-                return Err(if is_program { Error::new(ErrorKind::Denied, denial) } else { error });
+            if let Some(lasting) = admin.transport.lasting_failure.take() {
+                return Err(if is_program { lasting } else { error });
             }
             if is_late {
                 let why = last_failure.unwrap_or(error);

@@ -345,7 +345,7 @@ fn check_answered(states: &[State]) -> Result<(), &'static str> {
     } else if states.iter().any(|it| matches!(it.1, Err(Failure::Removed))) {
         Err("no server has shown its state. Name one that hasn't been removed")
     } else if states.iter().any(|it| {
-        matches!(it.1, Err(Failure::Refusal(_) | Failure::Outdated(_) | Failure::Denied { .. }))
+        matches!(it.1, Err(Failure::Refusal(_) | Failure::Unusable(_) | Failure::Denied { .. }))
     }) {
         Err("no server has shown its state, but one seems to run: see the reason at its address")
     } else {

@@ -139,6 +139,28 @@ fn a_call_ends_at_its_timeout_if_the_servers_are_down_or_frozen() {
 }
 
 #[test]
+fn a_server_that_is_no_store_is_invalid_at_once() {
+    #[derive(Default, serde::Serialize, serde::Deserialize)]
+    struct Nothing;
+    impl replicated::Machine for Nothing {
+        type Op = ();
+        type Reply = ();
+        fn apply(&mut self, (): &(), _: replicated::At) {}
+    }
+    let machine = Machine::new();
+    let _store = start(&machine, 1, &[]);
+    let other = [machine.address(2)];
+    let _other =
+        replicated::Replica::builder(1, &other).data(machine.path("other")).start(Nothing).unwrap();
+    fails(
+        admin(&machine).join(&other, JoinOptions::default().split()),
+        &ErrorKind::Invalid,
+        "no keys",
+    );
+    fails(StoreAdmin::new(&other).plan(), &ErrorKind::Invalid, "no keys");
+}
+
+#[test]
 fn an_admin_needs_the_password_and_the_authority() {
     let machine = Machine::new();
     let [own, other, file] = ["own", "other", "password"].map(|name| machine.path(name));

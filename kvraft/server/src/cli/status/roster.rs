@@ -92,7 +92,7 @@ impl Roster {
             _ if self.has_address(server) => false,
             Err(Failure::Removed) => true,
             Err(Failure::Silence(_)) => is_certain,
-            Err(Failure::Refusal(_) | Failure::Outdated(_) | Failure::Denied { .. }) => false,
+            Err(Failure::Refusal(_) | Failure::Unusable(_) | Failure::Denied { .. }) => false,
             // It may not have learned of its removal.
             Ok(info) => {
                 is_certain && self.members.iter().all(|it| number(info, "server_id") != Some(it.id))

@@ -36,7 +36,7 @@ pub enum ErrorKind {
         lost: Vec<u32>,
     },
     /// An address, a slot, a database, a group or an option is invalid, or the addresses belong to
-    /// different stores.
+    /// different stores, or to a server that is too old or no store.
     Invalid,
     /// A server or a majority hasn't answered in time, or another change was faster. The plan may
     /// have changed, and the call can be repeated.
