@@ -36,8 +36,8 @@ use error::{Error, ServerError};
 use kvraft_host::calls::Callable;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::inbox::{Inbox, Permit};
-use kvraft_host::thread::{IS_SERVER, ServerThread};
-use kvraft_host::{HostError, Prepared, Program, Published, Server};
+use kvraft_host::thread::{IS_SERVER, ServerThread, lock};
+use kvraft_host::{HostError, Prepared, Program, Published, QueueFigures, Server};
 use labrpc::Instant;
 use machine::{At, Machine};
 use metrics::WithMetrics;
@@ -53,7 +53,8 @@ use service::MachineService;
 use status::{SharedStatus, Status};
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 /// A server that runs in this program. Every server takes calls and reads, whether it leads or not.
 ///
@@ -65,6 +66,8 @@ use std::sync::Arc;
 pub struct Replica<M: Machine> {
     shared: Arc<Shared<M>>,
     thread: Arc<ServerThread>,
+    /// `None` means that of the server.
+    timeout: Option<Duration>,
 }
 
 /// What the program shares with the server's thread.
@@ -74,6 +77,7 @@ struct Shared<M: Machine> {
     status: SharedStatus,
     metrics: Published,
     backlogs: Backlogs<M>,
+    queue: Mutex<QueueFigures>,
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "callers make an operation for each call")]
@@ -95,6 +99,7 @@ impl<M: Machine> Replica<M> {
             status: SharedStatus::new(requests.status.clone()),
             metrics: prepared.published(),
             backlogs: Backlogs::new(),
+            queue: Mutex::default(),
         });
         let mut program =
             MachineProgram { shared: Arc::clone(&shared), requests, unmarked_folder: Some(folder) };
@@ -115,8 +120,11 @@ impl<M: Machine> Replica<M> {
             }
             ending.status.end(result.as_ref().copied().map_err(advice::host));
         });
-        let server =
-            Self { shared, thread: Arc::new(thread.map_err(|error| advice::host(&error))?) };
+        let server = Self {
+            shared,
+            thread: Arc::new(thread.map_err(|error| advice::host(&error))?),
+            timeout: None,
+        };
         // Loading the snapshot can fail, and the caller of `start` should get that error.
         let started = server.wait_for_status(|status| match &status.ended {
             Some(result) => Some(result.clone()),
@@ -126,6 +134,14 @@ impl<M: Machine> Replica<M> {
             return Err(error);
         }
         Ok(server)
+    }
+
+    /// Returns a clone whose calls and reads have another [timeout](crate::Builder::timeout). That
+    /// is cheap enough for a single call. A call that can't get its reply in this time is
+    /// [refused](Error::Busy), and never done.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout.min(builder::MAX_TIMEOUT)), ..self.clone() }
     }
 
     /// Does an operation, at most once. It has a reply when a majority has it on disk. Until the
@@ -139,7 +155,7 @@ impl<M: Machine> Replica<M> {
     /// Returns a new id for [`call_once`](Replica::call_once). It can be handed to a client.
     pub fn request_id(&self) -> Pending<RequestId> {
         match getrandom::u64() {
-            Ok(random) => self.shared.send(0, |permit| Request::id(random, permit)),
+            Ok(random) => self.send(0, |permit| Request::id(random, permit)),
             Err(_) => Pending::failed(Error::Unavailable),
         }
     }
@@ -238,7 +254,8 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Stops the server, and blocks until its ports and its folder are free. Calls that have begun
-    /// get four more seconds. On the server's own thread, it only begins the stop.
+    /// get four more seconds. It saves a snapshot if a restart would take longer than that does. On
+    /// the server's own thread, it only begins the stop.
     ///
     /// # Errors
     /// If the server had ended by itself.
@@ -260,9 +277,7 @@ impl<M: Machine> Replica<M> {
 
     fn begin(&self, op: &M::Op, id: Option<RequestId>, term: Option<u64>) -> Pending<M::Reply> {
         match Op::of::<M>(op, term) {
-            Ok(op) => {
-                self.shared.send(labgob::encoded_len(&op), |permit| Request::call(op, id, permit))
-            }
+            Ok(op) => self.send(labgob::encoded_len(&op), |permit| Request::call(op, id, permit)),
             Err(error) => Pending::failed(error),
         }
     }
@@ -274,9 +289,22 @@ impl<M: Machine> Replica<M> {
     ) -> Pending<T> {
         // A watcher can look many times, but this one has its result at the first.
         let mut read = Some(read);
-        self.shared.read(kind, move |state| {
+        let look = move |state: &State<M>| {
             let service = state.service();
             Some(Ok(read.take()?(&service.machine, service.now())))
+        };
+        self.send(0, |permit| Request::read(kind, look, permit))
+    }
+
+    fn send<T>(
+        &self,
+        bytes: usize,
+        make: impl FnOnce(Permit) -> (Request<M>, Pending<T>),
+    ) -> Pending<T> {
+        self.shared.send(bytes, |permit| {
+            let (mut request, pending) = make(permit);
+            request.set_timeout(self.timeout);
+            (request, pending)
         })
     }
 }
@@ -320,7 +348,7 @@ impl<M: Machine> Shared<M> {
 
 impl<M: Machine> Clone for Replica<M> {
     fn clone(&self) -> Self {
-        Self { shared: Arc::clone(&self.shared), thread: Arc::clone(&self.thread) }
+        Self { shared: Arc::clone(&self.shared), thread: Arc::clone(&self.thread), ..*self }
     }
 }
 
@@ -348,6 +376,7 @@ impl<M: Machine> Program<MachineService<M>> for MachineProgram<M> {
     ) {
         self.requests.add(self.shared.inbox.take(), cx.now);
         self.requests.advance(clients, server, cx, status);
+        *lock(&self.shared.queue) = self.requests.calls.figures(cx.now);
         if let Some(difference) = self.requests.reason_to_stop()
             && let Some(folder) = self.unmarked_folder.take()
         {
@@ -367,6 +396,10 @@ impl<M: Machine> Program<MachineService<M>> for MachineProgram<M> {
 
     fn next_wakeup(&self) -> Option<Instant> {
         self.requests.next_wakeup()
+    }
+
+    fn stop(&mut self) {
+        self.requests.calls.stop();
     }
 
     fn is_idle(&self) -> bool {

@@ -9,6 +9,7 @@
 //! Feeds and the tasks of a program aren't simulated. Test them on a [`LocalCluster`].
 
 mod bursts;
+mod hardware;
 mod history;
 mod local;
 mod node;
@@ -23,6 +24,7 @@ pub use labrpc::Rng;
 pub use local::LocalCluster;
 
 use crate::Machine;
+use hardware::Hardware;
 use labrpc::{Plan, Trace};
 use run::{Failure, Test};
 use std::fmt::{self, Debug};
@@ -82,7 +84,7 @@ pub struct Simulation<M: Machine> {
     earlier: Vec<Rc<dyn AnyVersion>>,
     replaces_servers: bool,
     starts_upgraded: bool,
-    apply_time: Duration,
+    hardware: Hardware,
 }
 
 /// What has happened in the runs of all seeds. Assert on it to see that a test does enough.
@@ -132,6 +134,7 @@ impl<M: Testable> Simulation<M> {
             initial: Rc::new(initial),
             clients: Vec::new(),
             bursts: Vec::new(),
+            slow_operations: Vec::new(),
             invariants: Vec::new(),
             checks: Vec::new(),
             upgrade_checks: Vec::new(),
@@ -141,7 +144,7 @@ impl<M: Testable> Simulation<M> {
             earlier: Vec::new(),
             replaces_servers: false,
             starts_upgraded: false,
-            apply_time: Duration::ZERO,
+            hardware: Hardware::default(),
         }
     }
 
@@ -161,8 +164,9 @@ impl<M: Testable> Simulation<M> {
     /// Adds bursts of this many calls at once, at one server or spread over all. `next` returns
     /// the operation of each call, and no call is repeated.
     ///
-    /// A burst begins a few seconds after the one before has ended. One more follows the faults:
-    /// each of its calls must succeed or be refused, and the leader must stay.
+    /// A burst begins a few seconds after the one before has ended. At some servers, its callers
+    /// have a short [timeout](crate::Replica::with_timeout), or drop their calls. One more follows
+    /// the faults: each of its calls must succeed or be refused, and the leader must stay.
     pub fn bursts(
         mut self,
         calls: usize,
@@ -183,11 +187,44 @@ impl<M: Testable> Simulation<M> {
     /// If the time exceeds 100 ms.
     #[track_caller]
     pub fn apply_time(mut self, time: Duration) -> Self {
+        self.hardware.apply_time = time;
+        self.allow_apply_time(time)
+    }
+
+    /// Lets some operations take this long, in place of the [`apply_time`](Self::apply_time).
+    ///
+    /// # Panics
+    /// If the time exceeds 100 ms.
+    #[track_caller]
+    pub fn slow_operations(mut self, time: Duration, is_slow: fn(&M::Op) -> bool) -> Self {
+        self.version.slow_operations.push((time, is_slow));
+        self.allow_apply_time(time)
+    }
+
+    #[track_caller]
+    fn allow_apply_time(mut self, time: Duration) -> Self {
         assert!(
             time <= MAX_APPLY_TIME,
             "`apply_time` is {time:?}, but can be {MAX_APPLY_TIME:?} at most"
         );
-        self.apply_time = time;
+        self.hardware.longest_apply = self.hardware.longest_apply.max(time);
+        self
+    }
+
+    /// Makes the links between the servers long or narrow. By default, a round trip takes about
+    /// 10 ms, whatever the size of a message is.
+    ///
+    /// # Panics
+    /// If the round trip exceeds 500 ms, or a link carries less than 100,000 bytes a second.
+    #[track_caller]
+    pub fn links(mut self, round_trip: Duration, bytes_per_second: u64) -> Self {
+        assert!(
+            round_trip <= Duration::from_millis(500) && bytes_per_second >= 100_000,
+            "links take {round_trip:?} and carry {bytes_per_second} bytes a second, but must take \
+             500ms at most, and carry 100000 at least"
+        );
+        self.hardware.round_trip = round_trip;
+        self.hardware.bytes_per_second = Some(bytes_per_second);
         self
     }
 
@@ -223,14 +260,20 @@ impl<M: Testable> Simulation<M> {
     /// reached. Its clients use the servers of that version, and of later ones. States of different
     /// versions are compared as real servers compare them.
     pub fn upgrade_to<N: Testable>(self, next: Simulation<N>) -> Simulation<N> {
-        let Test { mut versions, replaces_servers, starts_upgraded, apply_time } = self.test();
+        let Test { mut versions, replaces_servers, starts_upgraded, hardware } = self.test();
         versions.extend(next.earlier);
         Simulation {
             version: next.version,
             earlier: versions,
             replaces_servers: replaces_servers || next.replaces_servers,
             starts_upgraded: starts_upgraded || next.starts_upgraded,
-            apply_time: apply_time.max(next.apply_time),
+            hardware: Hardware {
+                apply_time: hardware.apply_time.max(next.hardware.apply_time),
+                longest_apply: hardware.longest_apply.max(next.hardware.longest_apply),
+                is_slower: false,
+                round_trip: hardware.round_trip.max(next.hardware.round_trip),
+                bytes_per_second: next.hardware.bytes_per_second.or(hardware.bytes_per_second),
+            },
         }
     }
 
@@ -278,7 +321,7 @@ impl<M: Testable> Simulation<M> {
             versions,
             replaces_servers: self.replaces_servers,
             starts_upgraded: self.starts_upgraded,
-            apply_time: self.apply_time,
+            hardware: self.hardware,
         }
     }
 }
@@ -332,7 +375,7 @@ impl<M: Machine> Debug for Simulation<M> {
             .field("earlier_versions", &self.earlier.len())
             .field("replaces_servers", &self.replaces_servers)
             .field("starts_upgraded", &self.starts_upgraded)
-            .field("apply_time", &self.apply_time)
+            .field("hardware", &self.hardware)
             .finish_non_exhaustive()
     }
 }

@@ -264,7 +264,7 @@ where
 {
     fn run(&mut self) -> Result<(), Error> {
         let mut events = Events::with_capacity(MAX_EVENTS);
-        let mut stop_at = None;
+        let (mut stop_at, mut parts) = (None, 0);
         self.maybe_boot()?;
         if !self.cluster.is_complete() {
             let missing = self.cluster.missing().join(" ");
@@ -278,6 +278,12 @@ where
             if self.stopper.is_stopping() {
                 if stop_at.is_none() {
                     self.frontend.on_phase(Phase::Stopping);
+                }
+                // A frontend may wait for a last snapshot, however large that is.
+                if std::mem::replace(&mut parts, self.state.journal.part_count()) != parts
+                    && !self.frontend.is_idle()
+                {
+                    stop_at = Some(now + STOP_LIMIT);
                 }
                 let limit = *stop_at.get_or_insert(now + STOP_LIMIT);
                 let is_done = self.frontend.is_idle() && self.clients.is_flushed();

@@ -83,7 +83,6 @@ impl Envelope {
             (Self::BUSY, ..) => f.write_str("Busy"),
             (Self::ROLL_CALL, ..) => f.write_str("RollCall"),
             (Self::WANTED, ..) => f.write_str("Wanted"),
-            (Self::LOAD, ..) => f.write_str("Load"),
             (Self::CLOCK, ..) => f.write_str("Clock"),
             (Self::CAPACITY, Ok(bytes), _) => write!(f, "Capacity({bytes})"),
             (Self::CATCH_UP, _, Ok(notice)) => write!(f, "{notice:?}"),
@@ -136,11 +135,7 @@ impl PartMessage {
             Self::Part { set: ENVELOPES, number, .. } => {
                 matches!(
                     *number,
-                    Envelope::BUSY
-                        | Envelope::ROLL_CALL
-                        | Envelope::WANTED
-                        | Envelope::LOAD
-                        | Envelope::CLOCK
+                    Envelope::BUSY | Envelope::ROLL_CALL | Envelope::WANTED | Envelope::CLOCK
                 )
             }
             _ => self

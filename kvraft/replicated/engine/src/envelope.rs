@@ -93,9 +93,7 @@ impl Envelope {
     /// needs no level.
     pub const UNITS: u32 = 13;
 
-    /// A message in which a [paced](super::Gateway::pace) leader tells how long its entries take:
-    /// see `pace.rs` of `kvraft-host`. It needs no level.
-    pub const LOAD: u32 = 14;
+    // Servers of version 0.8.0 send the kind 14, which is ignored.
 
     /// A message in which servers compare their clocks: see `driver/clocks.rs` of `kvraft-redis`.
     /// It needs no level.

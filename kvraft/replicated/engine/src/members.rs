@@ -18,7 +18,7 @@ pub(crate) use planner::{Decision, Planner, Step, added_servers};
 use super::change::WaitReason;
 use labrpc::{Instant, NodeId, times};
 use litemap::LiteMap;
-use raft::{Members, Term};
+use raft::{Index, Members, Term};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -30,6 +30,17 @@ const STEP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The pause between two messages of a [`Transfer`].
 const TRANSFER_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A server with a longer backlog doesn't count as having applied its log.
+const MAX_BACKLOG: Duration = Duration::from_millis(500);
+
+/// The commit index of an earlier probe, and its arrival.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Probed {
+    commit: Index,
+    #[serde(with = "times")]
+    at: Instant,
+}
 
 /// A server's answer to a probe. A program that knows no membership changes sends none.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -91,6 +102,9 @@ pub(crate) struct Changes {
     /// Why each added server hasn't taken its place yet.
     #[serde(with = "crate::peer_maps")]
     wait_reasons: LiteMap<NodeId, WaitReason>,
+    /// Recordings have it apart.
+    #[serde(skip)]
+    pub probed: Option<Probed>,
 }
 
 impl Changes {
@@ -204,6 +218,17 @@ impl Changes {
     /// Returns why an added server hadn't taken its place at the last step.
     pub(crate) fn wait_reason(&self, server: NodeId) -> Option<&WaitReason> {
         self.wait_reasons.get(&server)
+    }
+
+    /// Takes a probe while this server has a backlog. Returns whether it has applied in a short
+    /// time what an earlier probe had committed. Under load, the backlog may never be empty.
+    pub(crate) fn applies_in_time(&mut self, applied: Index, commit: Index, now: Instant) -> bool {
+        let recent = self.probed.filter(|it| now <= it.at + MAX_BACKLOG);
+        let has_applied = recent.is_some_and(|it| applied >= it.commit);
+        if recent.is_none() || has_applied {
+            self.probed = Some(Probed { commit, at: now });
+        }
+        has_applied
     }
 
     // ---- transfers of leadership -------------------------------------------------------------

@@ -309,7 +309,6 @@ impl<S: Hosted, R: Extensions> Process for Server<S, R> {
                 }
                 PeerMessage::Envelope(envelope)
                     if envelope.kind == Envelope::REPORT && self.host == Host::Program
-                        || envelope.kind == Envelope::LOAD && self.host.is_paced()
                         || envelope.kind == Envelope::CLOCK && self.ticks.has_driver =>
                 {
                     self.reports.push((from, envelope));

@@ -7,12 +7,13 @@ pub use detach::detach;
 
 use crate::LOG;
 use crate::dispatch::Cx;
-use crate::pace::{Pace, Stopwatch};
+use crate::pace::{Pace, Stopwatch, real_stopwatch};
 use crate::protocol::{CallError, Server};
-use crate::throttle::Throttle;
+use crate::throttle::{Progress, QueueFigures, Queued, Throttle, Ticket, Weight};
 use kvraft::rsm::{Outcome, Seq};
 use kvraft_engine::{Hosted, NoAnswer, SessionId, check_value};
 use labrpc::Instant;
+use raft::Consensus;
 use runtime::{Frontend, Status};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -33,8 +34,14 @@ const MAX_AT_ONCE: usize = 1_000;
 /// time.
 const MAX_UNDER_WAY: usize = 10_000;
 
-/// How often the calls under way are ended that the program has dropped.
+/// How often the calls are ended that are dropped or late. A long queue adds to that, for each
+/// call.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(20);
+const SWEEP_PER_CALL: Duration = Duration::from_micros(2);
+
+/// For how long a call that has lost its caller keeps its place in the throttle, unless its answer
+/// comes. Its entry still costs the same.
+const ABANDONED_TIME: Duration = Duration::from_secs(2);
 
 /// Who waits for the result of a call.
 pub trait Waiting {
@@ -99,11 +106,21 @@ pub enum Failure {
 /// The outcome of a call, or why it has none.
 pub type CallResult<T> = Result<Outcome<T>, Failure>;
 
-/// The calls of a program. A `C` says who waits for each.
+/// An operation of a program. A `C` says who waits for it.
+pub struct Call<O, C> {
+    /// What to do.
+    pub op: O,
+    /// The caller's own session and sequence number, if any.
+    pub once: Option<(SessionId, Seq)>,
+    /// Who gets the result.
+    pub caller: C,
+    /// How long the call may take, with its time in the queue.
+    pub timeout: Duration,
+}
+
+/// The calls of a program.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Calls<S: Hosted, C> {
-    /// How long a call may take.
-    pub timeout: Duration,
     /// Whether the gateway ends calls that began promptly. It gives more time to long ones, and on
     /// a busy link.
     has_gateway_timeout: bool,
@@ -119,75 +136,61 @@ pub struct Calls<S: Hosted, C> {
     sweep_at: Instant,
     /// Whether the first call of the queue [can't start](Callable::can_start).
     is_queue_stalled: bool,
-    /// The same for the first throttled call.
+    /// The same for the next throttled call.
     is_throttle_stalled: bool,
-    /// When the calls under way were made, in order, with their sessions. Some have ended.
-    timed: VecDeque<(Instant, usize)>,
     /// The results may depend on writes that aren't durable yet.
     pub finished: Vec<(C, CallResult<S::Reply>)>,
 }
 
-struct Call<O, C> {
-    op: O,
-    once: Option<(SessionId, Seq)>,
-    caller: C,
-    is_throttled: bool,
-}
-
 struct UnderWay<C> {
-    caller: C,
+    /// `None` if the call only keeps its [place](ABANDONED_TIME).
+    caller: Option<C>,
     since: Instant,
-    is_throttled: bool,
+    timeout: Duration,
+    /// `None` if the gateway ends it.
+    deadline: Option<Instant>,
+    ticket: Option<Ticket>,
     /// What the program gets if no majority answers.
     no_answer: CallError,
 }
 
 impl<S: Hosted, C: Waiting> Calls<S, C> {
     /// For a gateway that [leaves timeouts to its caller](Server::embed).
-    pub fn new(timeout: Duration, stopwatch: Stopwatch) -> Self {
+    pub fn new(stopwatch: Stopwatch) -> Self {
         Self {
-            timeout,
             has_gateway_timeout: false,
             pace: Some(Pace::new(stopwatch)),
             queue: VecDeque::new(),
-            throttle: Throttle::new(timeout),
+            throttle: Throttle::new(),
             blocks_new_calls: false,
             by_session: Vec::new(),
             under_way: 0,
             sweep_at: Instant::ZERO,
             is_queue_stalled: false,
             is_throttle_stalled: false,
-            timed: VecDeque::new(),
             finished: Vec::new(),
         }
     }
 
     /// Creates an empty queue whose calls time out when the gateway gives up.
     pub(crate) fn with_gateway_timeout(is_paced: bool) -> Self {
-        let calls = Self::new(TIMEOUT, Stopwatch::Real);
+        let calls = Self::new(real_stopwatch);
         let pace = if is_paced { calls.pace } else { None };
         Self { has_gateway_timeout: true, pace, ..calls }
     }
 
-    /// Queues an operation that is cheap to apply. `once` has the caller's own session and sequence
-    /// number, if any.
-    pub fn add(&mut self, op: S::Op, once: Option<(SessionId, Seq)>, caller: C, now: Instant) {
-        self.queue.push_back((now, Call { op, once, caller, is_throttled: false }));
+    /// Queues an operation that is cheap to apply.
+    pub fn add(&mut self, call: Call<S::Op, C>, now: Instant) {
+        self.queue.push_back((now, call));
     }
 
     /// Queues an operation that may be slow. It waits for the throttle, and while
     /// `blocks_new_calls` is set.
-    pub fn add_throttled(
-        &mut self,
-        op: S::Op,
-        once: Option<(SessionId, Seq)>,
-        caller: C,
-        now: Instant,
-    ) {
+    pub fn add_throttled(&mut self, call: Call<S::Op, C>, weight: Weight, now: Instant) {
         if self.pace.is_none() {
-            return self.add(op, once, caller, now);
+            return self.add(call, now);
         }
-        self.throttle.add(Call { op, once, caller, is_throttled: true }, now);
+        self.throttle.add(Queued { since: now, timeout: call.timeout, weight, call });
     }
 
     /// Applies entries, starts and ends calls, and advances the clients.
@@ -200,28 +203,34 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
     ) {
         if let Some(pace) = &mut self.pace {
             clients.collect_calls(server);
-            let load = pace.advance(server, cx);
-            let can_start = |it: &Call<_, _>| clients.can_start(server, &it.op, it.once.is_some());
+            pace.advance(server, cx);
+            let windows = &mut self.throttle.windows;
+            windows.longest_turn = windows.longest_turn.max(pace.spent);
+            let can_start = |it: &Queued<Call<_, _>>| {
+                clients.can_start(server, &it.call.op, it.call.once.is_some())
+            };
             self.is_throttle_stalled =
-                self.blocks_new_calls || !self.throttle.first().is_none_or(can_start);
-            let is_open = !self.is_throttle_stalled && server.leader().is_some();
-            self.throttle.update(is_open.then_some(load), cx.now);
+                self.blocks_new_calls || !self.throttle.next().is_none_or(can_start);
+            self.throttle.update(server.leader().filter(|_| !self.is_throttle_stalled), cx.now);
         }
-        self.expire_queued(cx.now, self.time_in_queue());
-        self.expire_under_way(clients, server, cx.now);
-        if cx.now >= self.sweep_at {
-            self.sweep_at = cx.now + SWEEP_INTERVAL;
-            self.end_dropped(clients, server);
+        let (commit, now) = (server.server().raft().status().commit, cx.now);
+        let progress = Progress { now, commit, apply_time: self.apply_time() };
+        if now >= self.sweep_at || server.server().has_stopped() {
+            self.sweep_queues(now);
+            self.sweep_under_way(clients, server, progress);
         }
         self.start_queued(clients, server, cx);
-        self.start_throttled(clients, server, cx);
+        self.start_throttled(clients, server, cx, progress);
         clients.advance_with(server, cx, status, &mut |session, result| {
-            let UnderWay { caller, since, no_answer, .. } = self.take(session, result.is_ok());
+            let UnderWay { caller, since, no_answer, .. } = self.take(session, progress);
+            self.throttle.answered_at = now;
             let result = result.map_err(|why| match why {
                 NoAnswer::NoMajority => Failure::Local(no_answer),
                 why => Failure::Leader(why),
             });
-            self.finished.push((caller, result));
+            if let Some(caller) = caller {
+                self.finished.push((caller, result));
+            }
             since
         });
         if let Some(pace) = &mut self.pace {
@@ -234,12 +243,6 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
         if let Some(pace) = &mut self.pace {
             pace.end_turn();
         }
-    }
-
-    /// Returns how long a call may wait in the queue. Under overload, each call would otherwise
-    /// begin just before its deadline, and end with an unknown outcome.
-    fn time_in_queue(&self) -> Duration {
-        if self.under_way > 0 { self.timeout / 2 } else { self.timeout }
     }
 
     /// Returns how many calls may begin in one step.
@@ -270,145 +273,169 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
         clients: &mut dyn Callable<S>,
         server: &mut Server<S>,
         cx: &mut Cx<'_, S>,
+        progress: Progress,
     ) {
-        for _ in 0..self.room().min(self.throttle.room()) {
-            let Some(Call { op, once, .. }) = self.throttle.first() else { break };
-            if !clients.can_start(server, op, once.is_some()) {
+        for _ in 0..self.room() {
+            let Some(Queued { call: Call { op, once, .. }, .. }) = self.throttle.next() else {
+                break;
+            };
+            if !self.throttle.has_room() || !clients.can_start(server, op, once.is_some()) {
                 break;
             }
+            // Such a call waits for other programs, and not in a queue.
             let waits_for_level = S::needs(op) > server.server().disk_level();
-            let Some((since, call)) = self.throttle.begin(waits_for_level) else { break };
-            self.start(clients, server, cx, since, call);
+            let Some((queued, refusal)) = self.throttle.take_next(cx.now) else { break };
+            let Queued { call, since, weight, .. } = queued;
+            if let Some(why) = refusal {
+                self.fail(call.caller, why);
+            } else if let Some(session) = self.start(clients, server, cx, since, call)
+                && let Some(call) = &mut self.by_session[session]
+                && !waits_for_level
+            {
+                call.ticket = Some(self.throttle.windows.enter(weight, progress));
+            }
         }
     }
 
+    /// Returns the session of the call, unless that has ended.
     fn start(
         &mut self,
         clients: &mut dyn Callable<S>,
         server: &mut Server<S>,
         cx: &mut Cx<'_, S>,
         since: Instant,
-        Call { op, once, caller, is_throttled }: Call<S::Op, C>,
-    ) {
+        Call { op, once, caller, timeout }: Call<S::Op, C>,
+    ) -> Option<usize> {
         let no_answer = if S::is_read(&op) { CallError::NotDone } else { CallError::Unknown };
         let started = if caller.is_dropped() {
             Err(CallError::NotDone)
         } else {
             clients.start_call(server, cx, op, once)
         };
-        match started {
-            Ok(session) => {
-                if session >= self.by_session.len() {
-                    self.by_session.resize_with(session + 1, || None);
-                }
-                self.by_session[session] =
-                    Some(UnderWay { caller, since, is_throttled, no_answer });
-                self.under_way += 1;
-                if !self.has_gateway_timeout || cx.now > since + PROMPT {
-                    // A throttled call can be older than those under way.
-                    let place = self.timed.partition_point(|it| it.0 <= since);
-                    self.timed.insert(place, (since, session));
-                }
-            }
+        let session = match started {
+            Ok(session) => session,
             Err(why) => {
-                if is_throttled {
-                    self.throttle.on_end(false);
-                }
-                self.finished.push((caller, Err(Failure::Local(why))));
+                self.fail(caller, why);
+                return None;
             }
+        };
+        if session >= self.by_session.len() {
+            self.by_session.resize_with(session + 1, || None);
         }
+        let is_timed = !self.has_gateway_timeout || cx.now > since + PROMPT;
+        let (caller, deadline) = (Some(caller), is_timed.then(|| since + timeout));
+        self.by_session[session] =
+            Some(UnderWay { caller, since, timeout, deadline, ticket: None, no_answer });
+        self.under_way += 1;
+        Some(session)
     }
 
-    fn take(&mut self, session: usize, has_answer: bool) -> UnderWay<C> {
+    fn fail(&mut self, caller: C, why: CallError) {
+        self.finished.push((caller, Err(Failure::Local(why))));
+    }
+
+    fn take(&mut self, session: usize, progress: Progress) -> UnderWay<C> {
         self.under_way -= 1;
         let call = self.by_session[session].take().expect("this call is under way");
-        if call.is_throttled {
-            self.throttle.on_end(has_answer);
+        if let Some(ticket) = &call.ticket {
+            self.throttle.windows.leave(ticket, call.timeout, progress);
         }
         call
     }
 
-    /// Ends the calls that can't begin in time. Returns when the next one is due.
-    pub fn expire_queued(&mut self, now: Instant, limit: Duration) -> Option<Instant> {
-        let late = self.queue.partition_point(|(since, _)| *since + limit <= now);
-        for (_, Call { caller, .. }) in self.queue.drain(..late) {
-            self.finished.push((caller, Err(Failure::Local(CallError::NotDone))));
-        }
-        while let Some((Call { caller, .. }, why)) = self.throttle.next_refused(now) {
-            self.finished.push((caller, Err(Failure::Local(why))));
-        }
-        self.next_expiry(limit)
-    }
-
-    /// Returns when to look at the calls that haven't begun. `limit` is that of the queue.
-    fn next_expiry(&self, limit: Duration) -> Option<Instant> {
-        let queued = self.queue.front().map(|(since, _)| *since + limit);
-        queued.into_iter().chain(self.throttle.next_wakeup()).min()
-    }
-
-    fn end_dropped(&mut self, clients: &mut dyn Callable<S>, server: &mut Server<S>) {
-        if self.under_way == 0 {
-            return;
-        }
-        for session in 0..self.by_session.len() {
-            if self.by_session[session].as_ref().is_some_and(|it| it.caller.is_dropped()) {
-                let UnderWay { caller, no_answer, .. } = self.take(session, false);
-                clients.cancel_call(server, session);
-                self.finished.push((caller, Err(Failure::Local(no_answer))));
+    /// Ends the calls that can't begin in time. Returns when to do that again.
+    pub fn sweep_queues(&mut self, now: Instant) -> Option<Instant> {
+        for _ in 0..self.queue.len() {
+            let Some((since, call)) = self.queue.pop_front() else { break };
+            // Under overload, each call would otherwise begin just before its deadline.
+            let limit = if self.under_way > 0 { call.timeout / 2 } else { call.timeout };
+            if now >= since + limit {
+                self.fail(call.caller, CallError::NotDone);
+            } else {
+                self.queue.push_back((since, call));
             }
         }
+        for (call, why) in self.throttle.sweep(|it| it.caller.is_dropped(), now) {
+            self.fail(call.caller, why);
+        }
+        let waiting = self.queue.len() + self.throttle.len();
+        self.sweep_at = now + SWEEP_INTERVAL + SWEEP_PER_CALL * waiting as u32;
+        (waiting > 0).then_some(self.sweep_at)
     }
 
-    fn expire_under_way(
+    /// Ends the calls under way that are dropped or late.
+    fn sweep_under_way(
         &mut self,
         clients: &mut dyn Callable<S>,
         server: &mut Server<S>,
-        now: Instant,
+        progress: Progress,
     ) {
-        while let Some(&(since, session)) = self.timed.front() {
-            if self.by_session[session].as_ref().is_some_and(|it| it.since == since) {
-                if now < since + self.timeout && !server.server().has_stopped() {
-                    return;
-                }
-                let UnderWay { caller, no_answer, .. } = self.take(session, false);
-                // A store with groups may have sent it elsewhere.
-                let is_unsent = !self.has_gateway_timeout && server.is_unsent(session);
-                let why = if is_unsent { CallError::NotDone } else { no_answer };
-                clients.cancel_call(server, session);
-                self.finished.push((caller, Err(Failure::Local(why))));
+        if self.under_way == 0 {
+            return;
+        }
+        let (has_stopped, now) = (server.server().has_stopped(), progress.now);
+        for session in 0..self.by_session.len() {
+            let Some(call) = &mut self.by_session[session] else { continue };
+            let is_late = call.deadline.is_some_and(|at| now >= at || has_stopped);
+            if !is_late && !call.caller.as_ref().is_some_and(C::is_dropped) {
+                continue;
             }
-            self.timed.pop_front();
+            // A store with groups may have sent it elsewhere.
+            let is_unsent = !self.has_gateway_timeout && server.is_unsent(session);
+            let why = if is_unsent { CallError::NotDone } else { call.no_answer };
+            let caller = call.caller.take();
+            if caller.is_some() && call.ticket.is_some() && !is_unsent && !has_stopped {
+                call.deadline = Some(now + ABANDONED_TIME);
+                server.withdraw(session);
+                self.throttle.on_miss();
+            } else {
+                self.take(session, progress);
+                clients.cancel_call(server, session);
+            }
+            if let Some(caller) = caller {
+                self.fail(caller, why);
+            }
         }
     }
 
     /// Returns when a call must start or time out, or an entry be applied.
     pub fn next_wakeup(&self) -> Option<Instant> {
-        let is_ready = !self.queue.is_empty() && !self.is_queue_stalled || self.throttle.room() > 0;
-        if is_ready && self.room() > 0 || self.pace.as_ref().is_some_and(Pace::has_backlog) {
+        let is_ready = !self.queue.is_empty() && !self.is_queue_stalled || self.throttle.has_room();
+        if is_ready && self.room() > 0 || self.pace.as_ref().is_some_and(Pace::has_work) {
             return Some(Instant::ZERO);
         }
-        let queued = self.next_expiry(self.time_in_queue());
-        let sweep = (self.under_way > 0).then_some(self.sweep_at);
-        self.timed
-            .front()
-            .map(|it| it.0 + self.timeout)
-            .into_iter()
-            .chain(queued)
-            .chain(sweep)
-            .min()
+        (self.under_way + self.queue.len() + self.throttle.len() > 0).then_some(self.sweep_at)
     }
 
-    /// Returns whether every call has its result, is under way, or can't begin.
+    /// Returns what the metrics show.
+    pub fn figures(&self, now: Instant) -> QueueFigures {
+        self.throttle.figures(self.apply_time(), now)
+    }
+
+    fn apply_time(&self) -> Duration {
+        self.pace.as_ref().map_or(Duration::ZERO, |it| it.apply_time)
+    }
+
+    /// Notes that the server stops.
+    pub fn stop(&mut self) {
+        if let Some(pace) = &mut self.pace {
+            pace.stop();
+        }
+    }
+
+    /// Returns whether every call has its result, is under way, or can't begin, and whether the
+    /// last snapshot is saved.
     pub fn is_idle(&self) -> bool {
         (self.queue.is_empty() || self.is_queue_stalled)
-            && (self.throttle.first().is_none() || self.is_throttle_stalled)
+            && (self.throttle.len() == 0 || self.is_throttle_stalled)
             && self.finished.is_empty()
+            && self.pace.as_ref().is_none_or(Pace::is_idle)
     }
 
     /// Ends all calls, because the server ends.
     pub fn give_up(&mut self) {
         for UnderWay { caller, no_answer, .. } in self.by_session.drain(..).flatten() {
-            self.finished.push((caller, Err(Failure::Local(no_answer))));
+            self.finished.extend(caller.map(|it| (it, Err(Failure::Local(no_answer)))));
         }
         let queued = self.queue.drain(..).map(|(_, call)| call);
         for Call { caller, .. } in queued.chain(self.throttle.drain()) {

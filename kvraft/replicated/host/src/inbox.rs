@@ -17,6 +17,7 @@ pub struct Inbox<T> {
     /// `None` when the server has ended.
     requests: Mutex<Option<Vec<T>>>,
     bytes: Arc<AtomicUsize>,
+    refused: AtomicUsize,
     server: Stopper,
 }
 
@@ -38,7 +39,12 @@ impl Drop for Permit {
 impl<T> Inbox<T> {
     /// Creates an empty queue that wakes this server.
     pub fn new(server: Stopper) -> Self {
-        Self { requests: Mutex::new(Some(Vec::new())), bytes: Arc::default(), server }
+        Self {
+            requests: Mutex::new(Some(Vec::new())),
+            bytes: Arc::default(),
+            refused: 0.into(),
+            server,
+        }
     }
 
     /// Returns a place for a request of this size, unless too many wait.
@@ -46,8 +52,16 @@ impl<T> Inbox<T> {
         let own = bytes.max(MIN_BYTES);
         let add = |all| Some(all + own).filter(|all| *all <= MAX_BYTES);
         #[allow(deprecated, reason = "its new name, `try_update`, needs Rust 1.95")]
-        self.bytes.fetch_update(Relaxed, Relaxed, add).ok()?;
+        if self.bytes.fetch_update(Relaxed, Relaxed, add).is_err() {
+            self.refused.fetch_add(1, Relaxed);
+            return None;
+        }
         Some(Permit { own, all: Arc::clone(&self.bytes) })
+    }
+
+    /// Returns how many requests have got no [place](Self::permit).
+    pub fn refused(&self) -> usize {
+        self.refused.load(Relaxed)
     }
 
     /// Passes a request on. Returns it if the server stops or has ended.

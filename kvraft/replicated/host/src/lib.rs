@@ -101,7 +101,7 @@ pub use links::Links;
 pub use members::list_members;
 pub use monitoring::{Published, end_metrics, latest_metrics};
 pub use options::{Options, UserLogins};
-pub use pace::Stopwatch;
+pub use pace::{Stopwatch, real_stopwatch};
 pub use password::{PasswordCheck, is_equal};
 pub use prepared::Prepared;
 pub use program::Program;
@@ -111,6 +111,7 @@ pub use protocol::{
 pub use running::{Answer, Running};
 pub use runtime::internal::Admission;
 pub use sockets::Sockets;
+pub use throttle::{QueueFigures, Weight};
 pub use view::{ClusterView, Member};
 
 /// The target of all log lines. The users of the library know only the name `replicated`.

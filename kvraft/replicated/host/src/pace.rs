@@ -4,10 +4,8 @@
 //!
 //! - **A turn of the loop applies entries for one [`SLICE`].** Between the turns, a server with a
 //!   backlog acknowledges entries, votes, sends heartbeats and answers.
-//! - **The leader tells the others its [`Load`].** Each server [throttles](crate::throttle) its own
-//!   calls by that.
 //! - **A server saves a snapshot before its log takes long to apply again.** So it has a short
-//!   backlog after a restart.
+//!   backlog after a restart. It also saves one when it stops, if that is faster.
 //! - **A follower with a long backlog asks the leader for a snapshot.** Otherwise:
 //!   1. The cluster has as many calls as it can apply. A follower is down for ten seconds.
 //!   2. It applies entries as fast as new ones come, so it stays ten seconds behind.
@@ -17,20 +15,15 @@ mod samples;
 
 use crate::dispatch::Cx;
 use crate::protocol::Server;
-use kvraft_engine::{Envelope, Hosted, Message, PartMessage};
-use labrpc::{Instant, NodeId, Process};
-use raft::{Consensus, Index};
-use samples::{Sample, Samples};
-use serde::{Deserialize, Serialize};
+use kvraft_engine::{Hosted, Message, PartMessage};
+use labrpc::{Instant, Process};
+use raft::Index;
+use samples::Samples;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// A turn applies no further entry after this time.
 const SLICE: Duration = Duration::from_millis(10);
-
-const REPORT_INTERVAL: Duration = Duration::from_millis(25);
-
-/// For how long a leader's report counts.
-const REPORT_LIFETIME: Duration = Duration::from_secs(1);
 
 /// A server with a small state saves it when its log takes this long to apply again.
 const MAX_REPLAY: Duration = Duration::from_millis(250);
@@ -52,38 +45,14 @@ const SAVE_PER_BYTE_NS: u64 = 20;
 /// The pause between two requests for a snapshot.
 const ASK_INTERVAL: Duration = Duration::from_millis(30);
 
-/// Tells how long entries take.
-#[derive(Clone, Copy)]
-pub enum Stopwatch {
-    /// The system's clock.
-    Real,
-    /// Each entry takes this long.
-    Simulated(Duration),
-}
+/// Tells how long entries take: returns the time since any fixed moment.
+pub type Stopwatch = fn() -> Duration;
 
-impl Stopwatch {
-    /// Returns a function that gets the number of entries since this call, and returns the time.
-    #[expect(clippy::disallowed_types, reason = "the driver measures what a step takes")]
-    fn start(self) -> impl Fn(u32) -> Duration {
-        let began = std::time::Instant::now();
-        move |entries| match self {
-            Self::Real => began.elapsed(),
-            Self::Simulated(cost) => cost * entries,
-        }
-    }
-}
-
-/// How slow a server's service is. It is the body of an [`Envelope::LOAD`], to which later
-/// versions may append.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Load {
-    /// How long the next entry will probably take.
-    pub cost: Duration,
-    /// How long it will take at least. Only this is a reason to refuse calls, because a pause of
-    /// the thread or a few slow entries don't raise it.
-    pub least_cost: Duration,
-    /// How long the entries in the leader's log still take, whether they are committed or not.
-    pub backlog: Duration,
+/// The [`Stopwatch`] of a real server.
+#[expect(clippy::disallowed_types, reason = "the driver measures what a step takes")]
+pub fn real_stopwatch() -> Duration {
+    static START: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
+    START.elapsed()
 }
 
 /// What the driver of a paced server knows.
@@ -92,16 +61,18 @@ pub struct Pace {
     pub may_skip: bool,
     stopwatch: Stopwatch,
     /// How long entries have taken in this turn.
-    spent: Duration,
+    pub spent: Duration,
     samples: Samples,
     /// How long the first step of a save has taken. A small state can be slow to encode or decode.
     save_step: Duration,
-    /// Has no backlog.
-    own: Load,
-    /// The latest report of a leader, with its sender and its arrival.
-    report: Option<(NodeId, Instant, Load)>,
-    /// When this server has last reported, and what it had applied then.
-    reported: (Instant, Index),
+    /// How long all entries have taken.
+    pub apply_time: Duration,
+    /// How long the entries after the snapshot have taken, and the last entry of that snapshot.
+    unsaved: (Duration, Index),
+    /// Whether the server stops, and hasn't begun its last snapshot yet.
+    wants_last_save: bool,
+    /// Whether a server that stops must wait for a snapshot.
+    waits_for_save: bool,
     /// When this server has last asked for a snapshot.
     asked_at: Instant,
     has_backlog: bool,
@@ -116,17 +87,17 @@ impl Pace {
             spent: Duration::ZERO,
             samples: Samples::default(),
             save_step: Duration::ZERO,
-            own: Load::default(),
-            report: None,
-            reported: (Instant::ZERO, Index::BEFORE_FIRST),
+            apply_time: Duration::ZERO,
+            unsaved: (Duration::ZERO, Index::BEFORE_FIRST),
+            wants_last_save: false,
+            waits_for_save: false,
             asked_at: Instant::ZERO,
             has_backlog: false,
         }
     }
 
-    /// Applies entries if the turn has time left. Returns the load of the leader, as far as it is
-    /// known.
-    pub fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) -> Load {
+    /// Applies entries if the turn has time left.
+    pub fn advance<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         server.pace();
         // The timer comes first: after a long entry, the runtime would put off a heartbeat.
         let is_timer_due = || server.next_wakeup().is_some_and(|at| at <= cx.now);
@@ -135,22 +106,20 @@ impl Pace {
             self.maybe_save(server, cx);
             self.maybe_ask_for_snapshot(server, cx);
         }
-        for (from, envelope) in server.take_loads() {
-            if let Ok((load, _)) = labgob::decode_prefix(&envelope.body) {
-                self.report = Some((from, cx.now, load));
-            }
+        if self.wants_last_save {
+            self.save_before_stop(server, cx);
         }
-        if server.server().leading_term().is_some() {
-            return self.lead(server, cx);
-        }
-        match self.report {
-            Some((from, at, load))
-                if server.leader() == Some(from) && cx.now < at + REPORT_LIFETIME =>
-            {
-                Load { backlog: load.backlog.saturating_sub(cx.now.since(at)), ..load }
-            }
-            _ => self.own,
-        }
+        self.waits_for_save &= server.server().is_saving();
+    }
+
+    /// Notes that the server stops.
+    pub fn stop(&mut self) {
+        self.wants_last_save = true;
+    }
+
+    /// Returns whether the server may end.
+    pub fn is_idle(&self) -> bool {
+        !self.wants_last_save && !self.waits_for_save
     }
 
     /// Notes whether there is a backlog. Call this at the end of a step.
@@ -164,52 +133,63 @@ impl Pace {
     }
 
     /// Returns whether the next turn must come at once.
-    pub fn has_backlog(&self) -> bool {
-        self.has_backlog
+    pub fn has_work(&self) -> bool {
+        self.has_backlog || self.wants_last_save && !self.waits_for_save
     }
 
     fn apply<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
-        let (left, elapsed) = (SLICE.saturating_sub(self.spent), self.stopwatch.start());
-        let mut new = Sample::default();
+        let (left, stopwatch) = (SLICE.saturating_sub(self.spent), self.stopwatch);
+        let began = stopwatch();
+        let (mut entries, mut time) = (0, Duration::ZERO);
         server.apply_while(cx, &mut || {
-            new.entries += 1;
-            new.time = elapsed(new.entries);
-            new.time < left
+            entries += 1;
+            time = stopwatch().saturating_sub(began);
+            time < left
         });
-        self.spent += new.time;
-        self.samples.add(new);
-        self.own.cost = self.samples.cost();
-        self.own.least_cost = self.samples.least_cost().min(new.mean());
+        self.spent += time;
+        self.apply_time += time;
+        self.unsaved.0 += time;
+        self.samples.add(entries, time);
     }
 
-    /// Returns the load of this leader, and reports it while there are entries to apply.
-    fn lead<S: Hosted>(&mut self, server: &Server<S>, cx: &mut Cx<'_, S>) -> Load {
+    /// Returns about how long a restart would take to apply the log again.
+    fn time_to_replay<S: Hosted>(&mut self, server: &Server<S>) -> Duration {
         let replica = server.server();
-        let (applied, last) = (replica.applied(), replica.raft().status().last.index);
-        let backlog = time_of(last.get().saturating_sub(applied.get()), self.own.cost);
-        let load = Load { backlog, ..self.own };
-        let (reported_at, reported_applied) = self.reported;
-        if reported_applied < last && cx.now >= reported_at + REPORT_INTERVAL {
-            self.reported = (cx.now, applied);
-            let message = Envelope::new(Envelope::LOAD, &load).into_message();
-            for other in replica.other_servers(cx.me) {
-                cx.send(other, Message::Part(message.clone()));
-            }
+        let (time, earlier) = self.unsaved;
+        if let Some((_, saved)) = replica.saved_state().filter(|(_, saved)| *saved > earlier) {
+            let after = |index: Index| replica.applied().get().saturating_sub(index.get());
+            let mean = time / u32::try_from(after(earlier)).unwrap_or(u32::MAX).max(1);
+            self.unsaved = (time_of(after(saved), mean), saved);
         }
-        load
+        self.unsaved.0
     }
 
     fn maybe_save<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
-        let replica = server.server();
-        let saved = replica.saved_state().map_or(0, |(_, up_to)| up_to.get());
-        let replay = time_of(replica.applied().get().saturating_sub(saved), self.own.least_cost);
-        if replay > MAX_REPLAY + REPLAY_PER_SAVE * self.time_to_save(server)
-            && replica.snapshot_error().is_none()
-            && replica.can_save(cx.now, &*cx.disk)
+        let replay = self.time_to_replay(server);
+        if replay > MAX_REPLAY && replay > MAX_REPLAY + REPLAY_PER_SAVE * self.time_to_save(server)
         {
-            let elapsed = self.stopwatch.start();
+            self.save(server, cx);
+        }
+    }
+
+    /// Waits for a snapshot that is being saved, which may be recent enough.
+    fn save_before_stop<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+        self.waits_for_save =
+            self.time_to_replay(server) > MAX_REPLAY.max(self.time_to_save(server));
+        if !self.waits_for_save || !server.server().is_saving() {
+            self.wants_last_save = false;
+            if self.waits_for_save {
+                self.save(server, cx);
+            }
+        }
+    }
+
+    fn save<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+        let replica = server.server();
+        if replica.snapshot_error().is_none() && replica.can_save(cx.now, &*cx.disk) {
+            let began = (self.stopwatch)();
             server.save(cx);
-            self.save_step = elapsed(0);
+            self.save_step = (self.stopwatch)().saturating_sub(began);
         }
     }
 
@@ -217,8 +197,9 @@ impl Pace {
     /// won't do: if it has diverged, its state would spread.
     fn maybe_ask_for_snapshot<S: Hosted>(&mut self, server: &Server<S>, cx: &mut Cx<'_, S>) {
         let replica = server.server();
-        let limit = MAX_BACKLOG + BACKLOG_PER_SAVE * self.time_to_save(server);
-        if time_of(replica.backlog(), self.own.least_cost) > limit
+        if replica.backlog() > 0
+            && time_of(replica.backlog(), self.samples.least_cost())
+                > MAX_BACKLOG + BACKLOG_PER_SAVE * self.time_to_save(server)
             && self.may_skip
             && cx.now >= self.asked_at + ASK_INTERVAL
             && let Some(leader) = server.leader().filter(|it| *it != cx.me)
@@ -237,6 +218,6 @@ impl Pace {
 }
 
 /// Returns how long this many entries take.
-pub(crate) fn time_of(entries: u64, cost: Duration) -> Duration {
+fn time_of(entries: u64, cost: Duration) -> Duration {
     cost.saturating_mul(u32::try_from(entries).unwrap_or(u32::MAX))
 }

@@ -32,6 +32,9 @@ pub trait Program<S: Hosted> {
     /// Returns when to call [`advance`](Self::advance) at the latest.
     fn next_wakeup(&self) -> Option<Instant>;
 
+    /// Notes that the server stops.
+    fn stop(&mut self);
+
     /// Returns whether every call has its answer.
     fn is_idle(&self) -> bool;
 
@@ -91,6 +94,11 @@ impl<S: Hosted> Frontend<Server<S>> for WithProgram<'_, S> {
 
     fn on_phase(&mut self, phase: Phase) {
         self.clients.on_phase(phase);
+        if phase == Phase::Stopping
+            && let Some(program) = &mut self.program
+        {
+            program.stop();
+        }
         if phase == Phase::Removed && self.program.is_some() {
             (self.on_failure)(HostError::Removed);
         }

@@ -327,7 +327,7 @@ impl fmt::Display for CallError {
             Self::Stopped => "nothing was done: this server has stopped",
             Self::TooLong => "nothing was done: the operation is too long",
             Self::CrossSlot => "nothing was done: with several groups, the keys of a command need the same hash tag",
-            Self::Busy => "nothing was done: too many calls wait already",
+            Self::Busy => "nothing was done: the cluster is busy with earlier calls, so this one couldn't get its answer in time",
             Self::BadOperation => {
                 "nothing was done: the operation can't be decoded as it was. labgob stores no types and names, which \
                  `serde_json::Value`, `flatten`, `untagged` and `skip_serializing_if` need: use `replicated::Machine`"

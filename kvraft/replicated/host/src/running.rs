@@ -1,6 +1,8 @@
 //! Servers that run in another program, which calls their service directly.
 
-use crate::calls::{Callable, Calls, Failure, MAX_OPERATION, Waiting, detach, is_decodable};
+use crate::calls::{
+    Call, Callable, Calls, Failure, MAX_OPERATION, TIMEOUT, Waiting, detach, is_decodable,
+};
 use crate::dispatch::{Cx, Dispatch};
 use crate::error::HostError;
 use crate::inbox::{Inbox, Permit};
@@ -8,10 +10,13 @@ use crate::prepared::{Prepared, check_service};
 use crate::program::Program;
 use crate::protocol::{CallError, Protocol, Server};
 use crate::thread::ServerThread;
+use crate::throttle::Weight;
 use kvraft::rsm::Outcome;
 use kvraft_engine::{Hosted, NoAnswer};
 use labrpc::Instant;
 use runtime::Status;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::mem::discriminant;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -27,6 +32,7 @@ pub struct Running<S: Hosted> {
 /// An operation on its way to the server's thread.
 struct Submission<S: Hosted> {
     op: S::Op,
+    weight: Weight,
     caller: Caller<S::Reply>,
     permit: Permit,
 }
@@ -157,7 +163,12 @@ impl<S: Hosted> Running<S> {
         let Some(permit) = self.inbox.permit(bytes) else {
             return caller.answer(Err(CallError::Busy));
         };
-        if let Err(Submission { caller, .. }) = self.inbox.send(Submission { op, caller, permit }) {
+        let mut variant = DefaultHasher::new();
+        discriminant(&op).hash(&mut variant);
+        let weight = Weight { kind: variant.finish() as u8, bytes: bytes as u32 };
+        if let Err(Submission { caller, .. }) =
+            self.inbox.send(Submission { op, weight, caller, permit })
+        {
             caller.answer(Err(CallError::Stopped));
         }
     }
@@ -187,11 +198,12 @@ impl<S: Hosted> Program<S> for ServiceProgram<S> {
         cx: &mut Cx<'_, S>,
         status: &Status,
     ) {
-        for Submission { op, caller, permit } in self.inbox.take() {
-            if S::is_read(&op) {
-                self.calls.add(op, None, (caller, permit), cx.now);
+        for Submission { op, weight, caller, permit } in self.inbox.take() {
+            let call = Call { op, once: None, caller: (caller, permit), timeout: TIMEOUT };
+            if S::is_read(&call.op) {
+                self.calls.add(call, cx.now);
             } else {
-                self.calls.add_throttled(op, None, (caller, permit), cx.now);
+                self.calls.add_throttled(call, weight, cx.now);
             }
         }
         let advance = || self.calls.advance(clients, server, cx, status);
@@ -222,6 +234,10 @@ impl<S: Hosted> Program<S> for ServiceProgram<S> {
 
     fn next_wakeup(&self) -> Option<Instant> {
         self.calls.next_wakeup()
+    }
+
+    fn stop(&mut self) {
+        self.calls.stop();
     }
 
     fn is_idle(&self) -> bool {

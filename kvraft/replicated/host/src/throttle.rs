@@ -1,4 +1,4 @@
-//! Keeps calls out of the log until the leader can apply them soon.
+//! Keeps calls out of the log until they can get their answers in time.
 //!
 //! An entry in the log must be applied, even if its caller has given up. Without a throttle:
 //!
@@ -6,203 +6,234 @@
 //! 2. Their callers call again, behind the entries that no caller waits for.
 //! 3. The servers work all the time, and every call ends with an unknown outcome.
 //!
-//! So calls wait at their own server, where a refusal certainly means that nothing is done. A call
-//! begins while the leader's backlog is below two *periods*, and the *window* has room. The window
-//! holds as many calls as the leader applies in one period. What the next calls cost is only a
-//! guess, so the window begins small, and grows only while calls get answers, as TCP's does.
+//! So calls wait at their own server, where a refusal certainly means that nothing is done. They
+//! begin in order, as the [windows](windows) have room. A call *misses* if it is dropped, or has
+//! too little time left. Once many miss, the throttle *sheds* load until its queue is empty:
+//!
+//! - The newest call begins first. The oldest would begin just before its caller leaves.
+//! - If the queue has stood for long and still grows, calls are refused after a short wait, as in
+//!   CoDel.
 
-use crate::pace::{Load, time_of};
+mod windows;
+
+pub use windows::Weight;
+pub(crate) use windows::{Progress, Ticket, Windows};
+
 use crate::protocol::CallError;
-use labrpc::Instant;
+use labrpc::{Instant, NodeId};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The length of a period, unless the timeout is short.
-const PERIOD: Duration = Duration::from_millis(60);
+/// How often the arrivals, beginnings and misses are compared.
+const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The timeout has at least this many periods.
-const PERIODS_PER_TIMEOUT: u32 = 20;
+/// A call that has only this part of its timeout left doesn't begin. Under lasting overload, a call
+/// waits only for this part.
+const SHORT: u32 = 10;
 
-/// The window of a server that has had few calls.
-const FIRST_WINDOW: usize = 8;
+/// A cluster that answers no call for longer than this, and than half of a call's timeout, isn't
+/// just busy.
+const MAX_SILENCE: Duration = Duration::from_secs(1);
 
-/// What each answer adds to the window while calls wait.
-const GROWTH: usize = 3;
-
-/// The calls that haven't begun. Each is a `T`.
-pub(crate) struct Throttle<T> {
-    timeout: Duration,
-    /// Each with the time of its arrival, the oldest first.
-    waiting: VecDeque<(Instant, T)>,
-    load: Load,
-    updated_at: Instant,
-    /// Since when calls can begin, as far as the cluster is concerned.
-    open_since: Option<Instant>,
-    /// The size of the window, before the cost limits it.
-    window: usize,
-    under_way: usize,
-    /// How many of these calls don't count for the window, because they wait for something else
-    /// than `apply`, such as a slow link or a level.
-    stuck: usize,
-    period: Period,
+/// A call that hasn't begun.
+pub(crate) struct Queued<T> {
+    pub call: T,
+    pub since: Instant,
+    pub timeout: Duration,
+    pub weight: Weight,
 }
 
-struct Period {
-    began: Instant,
-    most_under_way: usize,
-    has_answers: bool,
+impl<T> Queued<T> {
+    fn time_left(&self, now: Instant) -> Duration {
+        self.timeout.saturating_sub(now.since(self.since))
+    }
+}
+
+/// What has happened in an [`INTERVAL`].
+#[derive(Default)]
+struct Counts {
+    arrived: u64,
+    begun: u64,
+    missed: u64,
+}
+
+/// What the metrics show of a server's calls.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct QueueFigures {
+    /// The calls that haven't begun.
+    pub waiting: usize,
+    /// For how long the oldest of them has waited.
+    pub delay: Duration,
+    /// How long the latest call has taken after it began.
+    pub latency: Duration,
+    /// All calls that were refused as [busy](CallError::Busy).
+    pub refused: u64,
+    /// All time that `apply` has taken.
+    pub apply_time: Duration,
+}
+
+pub(crate) struct Throttle<T> {
+    pub windows: Windows,
+    /// The oldest first.
+    waiting: VecDeque<Queued<T>>,
+    /// The leader to which calls can be sent, and since when.
+    open: Option<(NodeId, Instant)>,
+    /// When the queue was last empty, or closed.
+    standing_since: Instant,
+    /// When a call has last had its answer.
+    pub answered_at: Instant,
+    counts: Counts,
+    counted_since: Instant,
+    is_growing: bool,
+    is_shedding: bool,
+    refused: u64,
 }
 
 impl<T> Throttle<T> {
-    pub(crate) fn new(timeout: Duration) -> Self {
+    pub(crate) fn new() -> Self {
         Self {
-            timeout,
+            windows: Windows::new(),
             waiting: VecDeque::new(),
-            load: Load::default(),
-            updated_at: Instant::ZERO,
-            open_since: None,
-            window: FIRST_WINDOW,
-            under_way: 0,
-            stuck: 0,
-            period: Period { began: Instant::ZERO, most_under_way: 0, has_answers: false },
+            open: None,
+            standing_since: Instant::ZERO,
+            answered_at: Instant::ZERO,
+            counts: Counts::default(),
+            counted_since: Instant::ZERO,
+            is_growing: false,
+            is_shedding: false,
+            refused: 0,
         }
     }
 
-    pub(crate) fn add(&mut self, call: T, now: Instant) {
-        self.waiting.push_back((now, call));
+    #[inline]
+    pub(crate) fn add(&mut self, call: Queued<T>) {
+        if self.waiting.is_empty() {
+            (self.standing_since, self.is_shedding) = (call.since, false);
+        }
+        self.counts.arrived += 1;
+        self.waiting.push_back(call);
     }
 
-    pub(crate) fn first(&self) -> Option<&T> {
-        self.waiting.front().map(|(_, call)| call)
-    }
-
-    /// Takes the leader's load, or `None` if no call can begin. Call this first in each step.
-    pub(crate) fn update(&mut self, load: Option<Load>, now: Instant) {
-        (self.load, self.updated_at) = (load.unwrap_or_default(), now);
-        self.open_since = load.map(|_| self.open_since.unwrap_or(now));
-        let end = self.end_of_period();
-        if now < end {
+    /// Takes the leader, or `None` if no call can begin. Call this first in each step.
+    pub(crate) fn update(&mut self, leader: Option<NodeId>, now: Instant) {
+        if leader != self.open.map(|(leader, _)| leader) {
+            self.open = leader.map(|leader| (leader, now));
+            self.standing_since = now;
+            self.windows.on_new_leader(now);
+        }
+        if now < self.counted_since + INTERVAL {
             return;
         }
-        let next = Period { began: now, most_under_way: self.under_way, has_answers: false };
-        let last = std::mem::replace(&mut self.period, next);
-        let is_after_pause = now > end + self.period() && self.under_way == 0;
-        let used = if is_after_pause { 0 } else { last.most_under_way };
-        self.window = self.window.min(2 * used).max(FIRST_WINDOW);
-        if !last.has_answers {
-            self.stuck = self.under_way;
+        let Counts { arrived, begun, missed } = std::mem::take(&mut self.counts);
+        self.is_growing = arrived > begun;
+        self.is_shedding |= 10 * missed > begun;
+        self.windows.shrink_unused();
+        if now >= self.counted_since + 2 * INTERVAL {
+            // No call has begun in the last interval, or there would have been a step.
+            self.windows.shrink_unused();
         }
+        self.counted_since = now;
     }
 
-    fn period(&self) -> Duration {
-        PERIOD.min(self.timeout / PERIODS_PER_TIMEOUT)
+    /// Returns the call that begins next.
+    #[inline]
+    pub(crate) fn next(&self) -> Option<&Queued<T>> {
+        if self.is_shedding { self.waiting.back() } else { self.waiting.front() }
     }
 
-    /// An entry can take longer than a period.
-    fn end_of_period(&self) -> Instant {
-        self.period.began + self.period().max(self.load.cost.min(self.timeout))
+    /// Returns whether the [next](Self::next) call needn't wait any longer.
+    #[inline]
+    pub(crate) fn has_room(&self) -> bool {
+        self.open.is_some() && self.next().is_some_and(|it| self.windows.has_room(it.weight))
     }
 
-    /// Returns the size of the window.
-    fn limit(&self) -> usize {
-        self.window.min(entries_in(self.period(), self.load.cost)).max(1)
-    }
-
-    /// Returns how many calls may begin now.
-    pub(crate) fn room(&self) -> usize {
-        if self.open_since.is_none() || self.load.backlog > 2 * self.period() {
-            return 0;
+    /// Removes the next call. It may begin, unless it comes with a refusal.
+    #[inline]
+    pub(crate) fn take_next(&mut self, now: Instant) -> Option<(Queued<T>, Option<CallError>)> {
+        let call =
+            if self.is_shedding { self.waiting.pop_back() } else { self.waiting.pop_front() }?;
+        // Only a call can find out whether an idle cluster has become faster.
+        let is_probe = self.windows.is_empty() && call.since >= self.answered_at;
+        let latency = self.windows.expected_latency(call.weight.kind);
+        let left = call.time_left(now);
+        // A call that has waited needs more, so that hardly any comes too late.
+        let is_late = left < 2 * latency && 2 * left < latency + call.timeout && !is_probe;
+        if is_late || SHORT * left <= call.timeout {
+            let why = self.refuse(&call, now);
+            return Some((call, Some(why)));
         }
-        self.limit().saturating_sub(self.under_way - self.stuck).min(self.waiting.len())
+        self.counts.begun += 1;
+        Some((call, None))
     }
 
-    /// Removes the first call, which begins. Returns it with the time of its arrival.
-    pub(crate) fn begin(&mut self, is_stuck: bool) -> Option<(Instant, T)> {
-        let first = self.waiting.pop_front()?;
-        self.under_way += 1;
-        self.stuck += usize::from(is_stuck);
-        self.period.most_under_way = self.period.most_under_way.max(self.under_way);
-        Some(first)
+    /// Notes that a call under way has lost its caller.
+    pub(crate) fn on_miss(&mut self) {
+        self.counts.missed += 1;
     }
 
-    /// Notes that a call that has begun has ended.
-    pub(crate) fn on_end(&mut self, has_answer: bool) {
-        self.under_way -= 1;
-        self.stuck = self.stuck.min(self.under_way);
-        self.period.has_answers |= has_answer;
-        if has_answer && !self.waiting.is_empty() {
-            self.window = self.limit().max(FIRST_WINDOW) + GROWTH;
+    /// Removes the calls that were dropped, and those that can't get their answers in time.
+    pub(crate) fn sweep(
+        &mut self,
+        is_dropped: fn(&T) -> bool,
+        now: Instant,
+    ) -> Vec<(T, CallError)> {
+        let mut ended = Vec::new();
+        for _ in 0..self.waiting.len() {
+            let Some(queued) = self.waiting.pop_front() else { break };
+            if is_dropped(&queued.call) {
+                self.on_miss();
+                ended.push((queued.call, CallError::NotDone));
+            } else if self.is_hopeless(&queued, now) {
+                let why = self.refuse(&queued, now);
+                ended.push((queued.call, why));
+            } else {
+                self.waiting.push_back(queued);
+            }
         }
+        ended
     }
 
-    /// Removes a call that can't get its answer in time, if there is one. It is `Busy` if other
-    /// calls have been in its way, and `NotDone` if the server couldn't pass any call on.
-    pub(crate) fn next_refused(&mut self, now: Instant) -> Option<(T, CallError)> {
-        let (since, _) = *self.waiting.front()?;
-        if self.deadline(since) <= now {
-            let why = if self.open_since.is_some() { CallError::Busy } else { CallError::NotDone };
-            return self.waiting.pop_front().map(|(_, call)| (call, why));
+    fn is_hopeless(&self, call: &Queued<T>, now: Instant) -> bool {
+        if self.open.is_none() {
+            return call.time_left(now).is_zero();
         }
-        // After a period, the load is that of these calls, and not of earlier ones.
-        if now < since.max(self.open_since?) + self.period() {
-            return None;
-        }
-        let Load { cost, least_cost, backlog } = self.load;
-        let in_log = if backlog.is_zero() { 0 } else { entries_in(backlog, cost) };
-        let places = entries_in(self.timeout / 2, least_cost).max(1).saturating_sub(in_log);
-        if self.waiting.len() > places {
-            return self.waiting.pop_back().map(|(_, call)| (call, CallError::Busy));
-        }
-        None
+        let is_overloaded = self.is_shedding
+            && self.is_growing
+            && 2 * now.since(self.standing_since) >= call.timeout;
+        SHORT * call.time_left(now) <= call.timeout
+            || is_overloaded && SHORT * now.since(call.since) >= call.timeout
     }
 
-    /// Returns when a call that arrived at `since` must have begun. Under overload, each call would
-    /// otherwise begin just before its timeout.
-    fn deadline(&self, since: Instant) -> Instant {
-        let Some(open_since) = self.open_since else { return since + self.timeout };
-        // After an outage, a call can have less than half of its time left.
-        let work = self.load.backlog.saturating_add(time_of(self.under_way as u64, self.load.cost));
-        let margin = work.saturating_mul(2).min(self.timeout / 2);
-        (since.max(open_since) + self.timeout / 2).min(since + self.timeout.saturating_sub(margin))
+    /// Returns `Busy` if other calls have been in a call's way, and `NotDone` if the cluster hasn't
+    /// worked for most of its wait.
+    fn refuse(&mut self, call: &Queued<T>, now: Instant) -> CallError {
+        let was_open = self.open.is_some_and(|(_, at)| 2 * now.since(at) >= now.since(call.since));
+        let works = now.since(self.answered_at) < (call.timeout / 2).max(MAX_SILENCE)
+            || self.windows.longest_turn > INTERVAL;
+        if !was_open || !works {
+            return CallError::NotDone;
+        }
+        self.on_miss();
+        self.refused += 1;
+        CallError::Busy
     }
 
-    /// Returns when a call must be refused, or when the window may have more room.
-    pub(crate) fn next_wakeup(&self) -> Option<Instant> {
-        let deadline = self.deadline(self.waiting.front()?.0);
-        if self.open_since.is_none() {
-            return Some(deadline);
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(crate) fn figures(&self, apply_time: Duration, now: Instant) -> QueueFigures {
+        QueueFigures {
+            waiting: self.waiting.len(),
+            delay: self.waiting.front().map_or(Duration::ZERO, |it| now.since(it.since)),
+            latency: self.windows.latency().unwrap_or_default(),
+            refused: self.refused,
+            apply_time,
         }
-        let excess = self.load.backlog.saturating_sub(2 * self.period());
-        let mut next = deadline.min(self.end_of_period());
-        if !excess.is_zero() {
-            next = next.min(self.updated_at + excess.clamp(Duration::from_millis(1), PERIOD));
-        }
-        Some(next)
     }
 
     /// Removes all calls.
     pub(crate) fn drain(&mut self) -> impl Iterator<Item = T> {
-        self.waiting.drain(..).map(|(_, call)| call)
-    }
-}
-
-/// Returns how many entries of this cost take this time.
-fn entries_in(time: Duration, cost: Duration) -> usize {
-    let entries = time.as_nanos().checked_div(cost.as_nanos());
-    entries.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX)
-}
-
-#[test]
-fn only_a_cost_that_all_samples_show_refuses_calls_early() {
-    let (ms, timeout) = (Duration::from_millis, Duration::from_secs(5));
-    for (least_cost, backlog, refused) in [(0, 2_600, 0), (200, 2_600, 20), (200, 400, 10)] {
-        let mut throttle = Throttle::new(timeout);
-        let load = Load { cost: ms(200), least_cost: ms(least_cost), backlog: ms(backlog) };
-        throttle.update(Some(load), Instant::ZERO);
-        for call in 0..20 {
-            throttle.add(call, Instant::ZERO);
-        }
-        let count = std::iter::from_fn(|| throttle.next_refused(Instant::ZERO + PERIOD)).count();
-        assert_eq!(count, refused, "{load:?}");
+        self.waiting.drain(..).map(|it| it.call)
     }
 }

@@ -124,7 +124,11 @@ impl Caller {
         }
         self.receive(sockets, now);
         while let Some((tag, target, call)) = self.calls.next_overdue(now) {
-            let error = self.timeout_error(call.timeout, target, now);
+            let error = if self.calls.is_too_late(tag, now) {
+                Error::too_late()
+            } else {
+                self.timeout_error(call.timeout, target, now)
+            };
             self.calls.finish(tag, Err(error.with_resumption(true)));
         }
         if !self.servers.is_any_usable(now)
@@ -133,6 +137,12 @@ impl Caller {
             self.calls.fail_waiting(&error);
         }
         self.calls.advance(now);
+        let abandoned = std::mem::take(&mut self.calls.abandoned);
+        if !abandoned.is_empty() {
+            for connection in self.pools.values_mut().flat_map(|it| it.connections.values_mut()) {
+                connection.cancel(&abandoned);
+            }
+        }
         for pool in self.pools.values_mut() {
             pool.review(&mut self.calls, &self.servers, &self.topology, sockets, now);
         }
@@ -212,7 +222,7 @@ impl Caller {
                     let Some(call) = self.calls.of_copy(copy) else { continue };
                     self.scripts.on_reply(&call.request, &value);
                     pool.last_failure = None;
-                    self.calls.on_reply(copy.tag, value, now);
+                    self.calls.on_reply(copy.tag, value);
                 }
             }
         }

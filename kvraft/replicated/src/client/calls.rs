@@ -6,27 +6,22 @@
 use super::call::{Call, Next, Sessions};
 use super::connection::{Connection, Sent};
 use super::error::{Error, ErrorKind};
-use super::protocol::Service;
 use super::queue::{Queue, Rank};
 use super::route::{GroupId, Target};
 use super::topology::Topology;
 use kvraft_host::inbox::MAX_BYTES;
-use kvraft_host::resp::Value;
+use kvraft_host::resp::{ErrorReply, Value};
 use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
-use std::time::Duration;
 
 /// The calls for one group take at most this many times the room that is left. So a dead group
 /// leaves room for the others.
 const MAX_SHARE: usize = 16;
 
-/// With no more calls than this, slow replies are taken for a fault and not for overload. A call
-/// then keeps trying until its deadline.
-const FEW_CALLS: usize = 64;
-
-const TOO_LATE: &str = "the cluster has more calls than it can apply, and this one couldn't get \
-    its reply in time: send fewer ones, or try again later";
+/// A server gets this part of a call's timeout less than is left, so that its refusal comes in
+/// time.
+const WAY_BACK: u32 = 10;
 
 pub(crate) type OnResult = Box<dyn FnOnce(Result<Value, Error>) + Send>;
 
@@ -35,22 +30,19 @@ struct Running {
     call: Call,
     on_result: OnResult,
     deadline: Instant,
-    /// When its last copy was sent.
-    sent_at: Instant,
     /// The queue in which it waits, or has last waited.
     target: Target,
     rank: Rank,
 }
 
 impl Running {
-    /// Returns whether a write that has had no effect would probably time out if it were sent now.
-    /// Under overload, each call would otherwise wait until just before its deadline, and then end
-    /// with an unknown outcome.
-    fn is_too_late(&self, latency: Duration, now: Instant) -> bool {
-        let needed = (2 * latency).min(self.call.timeout / 2);
-        self.call.request.effect.changes_state()
+    /// Returns whether the servers have been busy during this call, which has had no effect and has
+    /// little time left. If it were sent now, it would probably end with an unknown outcome.
+    fn is_too_late(&self, queue: &Queue, now: Instant) -> bool {
+        let timeout = self.call.timeout;
+        queue.busy_at.is_some_and(|at| self.deadline <= at + timeout)
+            && self.deadline < now + 2 * timeout / WAY_BACK
             && !self.call.may_be_done()
-            && self.deadline < now + needed
     }
 }
 
@@ -67,6 +59,8 @@ pub(crate) struct Calls {
     deadlines: BTreeSet<(Instant, u64)>,
     queues: BTreeMap<Target, Queue>,
     sessions: Sessions,
+    /// The writes that have ended while a copy may wait at a server.
+    pub abandoned: BTreeSet<u64>,
 }
 
 impl Calls {
@@ -77,6 +71,7 @@ impl Calls {
             deadlines: BTreeSet::new(),
             queues: BTreeMap::new(),
             sessions: Sessions::new(seed),
+            abandoned: BTreeSet::new(),
         }
     }
 
@@ -115,7 +110,7 @@ impl Calls {
         let queue = self.queues.entry(target).or_default();
         queue.weight += call.request.weight();
         queue.ready.insert(tag);
-        let running = Running { call, on_result, deadline, sent_at: now, target, rank };
+        let running = Running { call, on_result, deadline, target, rank };
         self.running.insert(tag, running);
         self.deadlines.insert((deadline, tag));
     }
@@ -193,6 +188,12 @@ impl Calls {
         Some((*tag, running.target, &running.call))
     }
 
+    /// Returns whether an overdue call has failed because the servers were busy.
+    pub(crate) fn is_too_late(&self, tag: u64, now: Instant) -> bool {
+        let running = &self.running[&tag];
+        running.is_too_late(&self.queues[&running.target], now)
+    }
+
     /// Lets the failed calls go on whose pause is over.
     pub(crate) fn advance(&mut self, now: Instant) {
         self.queues.retain(|_, queue| queue.weight > 0);
@@ -264,33 +265,25 @@ impl Calls {
         while to.has_room()
             && let Some(tag) = self.queues.get_mut(&target).and_then(|it| it.ready.pop_first())
         {
-            let may_be_overloaded =
-                to.service == Service::Machine && self.running.len() > FEW_CALLS;
             let running = self.running.get_mut(&tag).expect("a queued call is running");
-            let is_too_late =
-                may_be_overloaded && running.is_too_late(self.queues[&target].latency, now);
-            running.sent_at = now;
-            let call = &mut running.call;
+            let is_too_late = running.is_too_late(&self.queues[&target], now);
+            let (call, left) = (&mut running.call, running.deadline.since(now));
             if is_too_late {
-                self.finish(tag, Err(Error::new(ErrorKind::Busy, TOO_LATE).with_resumption(true)));
+                self.finish(tag, Err(Error::too_late()));
             } else if call.target(topology) != target {
                 self.queue(tag, topology);
             } else if call.lacks_route(topology) {
                 self.retry(tag, "its group isn't known", now);
             } else {
                 let attempt = call.next_copy(topology, &mut self.sessions);
-                to.send(tag, call, attempt, now);
+                let way_back = (call.timeout / WAY_BACK).min(left / 2);
+                to.send(tag, call, attempt, left.saturating_sub(way_back), now);
             }
         }
     }
 
     /// Ends a call with its reply.
-    pub(crate) fn on_reply(&mut self, tag: u64, value: Value, now: Instant) {
-        if let Some(running) = self.running.get(&tag)
-            && running.call.request.effect.changes_state()
-        {
-            self.queues.entry(running.target).or_default().latency = now.since(running.sent_at);
-        }
+    pub(crate) fn on_reply(&mut self, tag: u64, value: Value) {
         self.on_answer(tag);
         self.finish(tag, Ok(value));
     }
@@ -311,6 +304,11 @@ impl Calls {
         topology: &Topology,
         now: Instant,
     ) {
+        if ErrorReply::parse(text) == Some(ErrorReply::Busy)
+            && let Some(running) = self.running.get(&tag)
+        {
+            self.queues.entry(running.target).or_default().busy_at = Some(now);
+        }
         match next {
             Next::Retry => self.retry(tag, text, now),
             Next::Send => {
@@ -333,6 +331,9 @@ impl Calls {
         queue.weight -= call.request.weight();
         let can_resume = result.as_ref().is_err_and(Error::can_resume) && call.may_repeat();
         let failure = result.as_ref().err().map(Error::kind);
+        if failure.is_some() && call.may_be_done() {
+            self.abandoned.insert(tag);
+        }
         on_result(
             result.map_err(|it| it.with_doubt(call.may_be_done()).with_resumption(can_resume)),
         );

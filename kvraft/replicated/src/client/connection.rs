@@ -3,14 +3,14 @@
 
 use super::call::{Call, silence_limit};
 use super::error::{Error, ErrorKind};
-use super::protocol::{Attempt, Service, Settings, Verdict};
+use super::protocol::{Attempt, Service, Settings, TAKES_DEADLINES, Verdict};
 use super::report::{MAX_INFO, ServerReport};
 use super::route::Run;
 use kvraft_host::Sockets;
 use kvraft_host::resp::{Decoder, ErrorReply, Invalid, Value, Writer};
 use labrpc::Instant;
 use runtime::internal::TlsMismatch;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::time::Duration;
 
@@ -37,6 +37,7 @@ pub(crate) struct Connection {
     /// The version of the routes that it has fetched, or `None` if it fetches none.
     routes_version: Option<u64>,
     pub service: Service,
+    takes_deadlines: bool,
     stage: Stage,
     decoder: Decoder,
     writer: Writer,
@@ -96,6 +97,7 @@ impl Connection {
             silence_limit: silence_limit(settings.timeout),
             routes_version: None,
             service: settings.service,
+            takes_deadlines: false,
             stage: Stage::Login { replies },
             decoder: Decoder::default(),
             writer: Writer::default(),
@@ -135,7 +137,15 @@ impl Connection {
         self.active_at = now;
     }
 
-    pub(crate) fn send(&mut self, tag: u64, call: &Call, attempt: Option<Attempt>, now: Instant) {
+    /// Sends a copy, which the server should answer within `time_left`.
+    pub(crate) fn send(
+        &mut self,
+        tag: u64,
+        call: &Call,
+        attempt: Option<Attempt>,
+        time_left: Duration,
+        now: Instant,
+    ) {
         if self.sent.is_empty() {
             self.active_at = now;
         }
@@ -147,7 +157,15 @@ impl Connection {
             id: self.last_id,
             silence_limit: call.silence_limit(),
         });
-        call.request.write(self.service, self.last_id, attempt, &mut self.writer);
+        let time_left = (self.takes_deadlines && attempt.is_some()).then_some(time_left);
+        call.request.write(self.service, self.last_id, attempt, time_left, &mut self.writer);
+    }
+
+    /// Keeps the copies of these calls from beginning, if they still wait at the server.
+    pub(crate) fn cancel(&mut self, tags: &BTreeSet<u64>) {
+        for copy in self.sent.iter().filter(|it| self.takes_deadlines && tags.contains(&it.tag)) {
+            self.writer.bulks(&["CANCEL", &copy.id.to_string()]);
+        }
     }
 
     pub(crate) fn flush(&mut self, sockets: &mut dyn Sockets, now: Instant) {
@@ -190,8 +208,12 @@ impl Connection {
                     Stage::Login { replies: replies - 1 }
                 }
                 (Stage::Login { .. }, _) if self.service != Service::Machine => Stage::Capabilities,
+                (Stage::Login { .. }, reply) => {
+                    self.takes_deadlines = reply.as_str() == Some(TAKES_DEADLINES);
+                    Stage::Info
+                }
                 // An outdated server refuses `CLIENT CAPA`. Its report leads to a clearer error.
-                (Stage::Login { .. } | Stage::Capabilities, _) => Stage::Info,
+                (Stage::Capabilities, _) => Stage::Info,
                 (Stage::Info, info) => Stage::Session { info },
                 (Stage::Session { info }, session) => {
                     let report = ServerReport::parse(&info, &session).ok_or_else(foreign)?;

@@ -60,6 +60,11 @@ impl Error {
         Self::new(ErrorKind::Busy, message)
     }
 
+    pub(super) fn too_late() -> Self {
+        let message = "the cluster is busy with earlier calls, so this one couldn't get its reply in time: send fewer, or try again later";
+        Self::new(ErrorKind::Busy, message).with_resumption(true)
+    }
+
     pub(super) fn cancelled() -> Self {
         Self::new(ErrorKind::Cancelled, "the call is cancelled").with_resumption(true)
     }

@@ -143,7 +143,8 @@ impl<T> Pending<T, Error> {
         }
     }
 
-    /// Lets the client send no further copy of the call. The result follows at once: the reply if
+    /// Lets the client send no further copy of the call, and tells a machine's server to drop one
+    /// that hasn't begun. The result follows at once: the reply if
     /// that was faster, and otherwise [`ErrorKind::Cancelled`].
     ///
     /// A copy that has left can still take effect, also after later calls. The error

@@ -4,7 +4,8 @@
 //! |---|---|---|
 //! | login | `AUTH [user] password`, `SELECT database`, `CLIENT CAPA script-errors` | `AUTH client password`, `CALLS` |
 //! | report | `INFO raft groups`, `SESSION`, and `ROUTES` after a change | the same |
-//! | write | `ONCEAT pin session number command …`, or `ONCE` without a pin | `CALL tag session number operation` |
+//! | write | `ONCEAT pin session number command …`, or `ONCE` without a pin | `CALL tag session number operation milliseconds` |
+//! | giving up | | `CANCEL tag` |
 //! | read | `command …` | `QUERY tag query` |
 //! | reply | that of the command | an array of the tag, and of bytes or an error |
 //!
@@ -20,6 +21,9 @@ use std::time::Duration;
 
 /// The user name with which clients log in at the servers of a machine.
 pub(crate) const USER: &str = "client";
+
+/// The reply to `CALLS`. A server of version 0.8.0 says `OK`, and takes no time and no `CANCEL`.
+pub(crate) const TAKES_DEADLINES: &str = "DEADLINES";
 
 /// How many calls of a connection the server of a machine has in progress.
 pub(crate) const MAX_MACHINE_CALLS: usize = 1_024;
@@ -181,8 +185,17 @@ impl Request {
         self.encoded.len().max(MIN_BYTES)
     }
 
-    pub(super) fn write(&self, service: Service, tag: u64, id: Option<Attempt>, to: &mut Writer) {
-        let words = self.words + if id.is_some() { 2 } else { 0 };
+    /// `time_left` is for a call of a machine.
+    pub(super) fn write(
+        &self,
+        service: Service,
+        tag: u64,
+        id: Option<Attempt>,
+        time_left: Option<Duration>,
+        to: &mut Writer,
+    ) {
+        let words =
+            self.words + if id.is_some() { 2 } else { 0 } + usize::from(time_left.is_some());
         if service == Service::Machine {
             to.array(words + 2);
             to.bulk(if id.is_some() { b"CALL" } else { b"QUERY" });
@@ -207,6 +220,9 @@ impl Request {
             to.bulk(number.to_string().as_bytes());
         }
         to.output.extend_from_slice(&self.encoded);
+        if let Some(time) = time_left {
+            to.bulk(time.as_millis().to_string().as_bytes());
+        }
     }
 }
 

@@ -35,8 +35,8 @@ pub(crate) struct Queue {
     pause: Duration,
     /// The [weight](super::protocol::Request::weight) of all calls for the group, sent or not.
     pub weight: usize,
-    /// How long the reply to the latest write has taken.
-    pub latency: Duration,
+    /// When a server has last refused a call because it was busy.
+    pub busy_at: Option<Instant>,
 }
 
 impl Queue {

@@ -193,7 +193,7 @@ impl<'a> Run<'a> {
         let now = self.now();
         self.caller.advance(&mut self.wires, now);
         let has_reason = |error: &Error| match error.kind() {
-            ErrorKind::Unavailable => self.timeout < LONG_TIMEOUT,
+            ErrorKind::Unavailable | ErrorKind::Busy => self.timeout < LONG_TIMEOUT,
             ErrorKind::Cancelled => true,
             _ => error.message().starts_with("OOM"),
         };

@@ -13,7 +13,7 @@ use kvraft_host::calls::TIMEOUT;
 use kvraft_host::data_dir::{JOURNAL, mark_for_machine};
 use kvraft_host::operator::backup::{fill_folder, fill_to_rejoin, is_restored};
 use kvraft_host::operator::{BackupReport, OnLoss, save_cluster};
-use kvraft_host::{Options, Prepared, Stopwatch};
+use kvraft_host::{Options, Prepared, real_stopwatch};
 use runtime::internal::{FolderState, Identity, log_as_library, try_fill_new_folder};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -162,7 +162,7 @@ impl<M: Machine> Builder<M> {
             timeout: self.timeout,
             stops_in_minority: self.stops_in_minority,
             time_of_day: UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64,
-            stopwatch: Stopwatch::Real,
+            stopwatch: real_stopwatch,
         };
         Replica::start(prepared, service, settings, folder, password, self.access)
     }

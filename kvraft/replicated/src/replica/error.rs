@@ -19,8 +19,8 @@ pub enum Error {
     /// This server hasn't reached a majority in time, or has no state yet. Or the leader's program
     /// lacks the operation's level.
     Unavailable,
-    /// The cluster has more calls than it can apply, and this one couldn't get its reply in time.
-    /// Or 100,000 requests, or 256 MiB of them, wait at this server.
+    /// `apply`, a disk or a link is busy with earlier calls, so this one couldn't get its reply in
+    /// time. Or 100,000 requests, or 256 MiB of them, wait at this server.
     Busy,
     /// The disks of a majority are full, or the log grows faster than snapshots shorten it.
     NoRoom,
@@ -60,7 +60,7 @@ impl fmt::Display for Error {
             Self::Forgotten => "unknown outcome: the servers don't remember this request id, which is too old or of another cluster",
             Self::BadReply(why) => return write!(f, "the operation is done, but its reply can't be sent: {why}"),
             Self::Unavailable => "nothing was done: this server reaches no majority or has no state yet, or the leader lacks the operation's level. If the cluster is new, it needs all of its servers",
-            Self::Busy => "nothing was done: too many requests wait at this server. Try again later",
+            Self::Busy => "nothing was done: the cluster is busy with earlier calls, so this request couldn't get its reply in time. Send fewer, or try again later",
             Self::NoRoom => "nothing was done: disks are full, or snapshots don't keep up with the log",
             Self::NotLeader => "nothing was done: that leader's term is over",
             Self::BadOperation(why) => return write!(f, "nothing was done: the operation can't be stored: {why}"),

@@ -3,10 +3,11 @@
 use super::Shared;
 use super::machine::Machine;
 use super::service::MachineService;
-use kvraft_host::Server;
 use kvraft_host::dispatch::Dispatch;
-use kvraft_host::metrics::Kind::{Gauge, Text};
+use kvraft_host::metrics::Kind::{Counter, Gauge, Text};
 use kvraft_host::metrics::{Metric, Metrics, Section, metric};
+use kvraft_host::thread::lock;
+use kvraft_host::{QueueFigures, Server};
 use std::sync::Arc;
 
 /// Gives all operations to the server's own gateway, wakes clients, and adds the metrics.
@@ -34,7 +35,14 @@ impl<M: Machine> Metrics<MachineService<M>> for WithMetrics<M> {
         }
         let status = self.0.status.get();
         let differing = status.difference.as_ref().map_or(0, |it| it.servers.len());
+        let QueueFigures { waiting, delay, latency, refused, apply_time } = *lock(&self.0.queue);
         let mut figures = vec![
+            metric("waiting_calls", Gauge, waiting, "Calls that wait at this server, and haven't begun."),
+            metric("call_wait_seconds", Gauge, delay.as_secs_f64(), "For how long the oldest of them has waited."),
+            metric("call_latency_seconds", Gauge, latency.as_secs_f64(), "How long the latest call has taken after it began."),
+            metric("busy_calls", Counter, refused, "Calls that were refused because they couldn't get their replies in time."),
+            metric("full_queue_refusals", Counter, self.0.inbox.refused(), "Requests that were refused because 100,000 of them, or 256 MiB, waited."),
+            metric("apply_seconds", Counter, apply_time.as_secs_f64(), "Time that this server has spent on applying entries."),
             metric("state_level", Gauge, status.level, "Level of the machine's state."),
             metric("compared_index", Gauge, status.compared_up_to, "Last entry after which this state was compared with another server's."),
             metric("differing_servers", Gauge, differing, "Servers whose states or replies differ from this server's."),

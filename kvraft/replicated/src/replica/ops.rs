@@ -10,6 +10,7 @@ use crate::state::cbor::{self, OP_DEPTH, STATE_DEPTH};
 use crate::state::{check, lost_fields};
 use kvraft::rsm::Stamp;
 use kvraft_engine::panic_text;
+use kvraft_host::Weight;
 use labgob::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,9 @@ pub(crate) enum Op {
         term: Option<u64>,
         /// Empty if the entry only [raises the level](Op::raise).
         op: Bytes,
+        /// Only the caller's server knows it.
+        #[serde(skip)]
+        kind: u8,
     },
     /// Switches to format 2. Version 0.4.0 can't decode this variant, or those below.
     UseFormat2,
@@ -73,14 +77,24 @@ impl Op {
                 "it has level {level}, but `Machine::LEVEL` is {known}"
             )));
         }
-        let op = encode(op, OP_DEPTH).map_err(Error::BadOperation)?;
-        Ok(Self::Apply { stamp: Stamp::default(), level, term, op })
+        let (op, kind) = encode_with_kind(op, OP_DEPTH).map_err(Error::BadOperation)?;
+        Ok(Self::Apply { stamp: Stamp::default(), level, term, op, kind })
     }
 
     /// Returns an entry that only raises the level of the state. Version 0.4.0 can't decode its
     /// empty operation, but skips an entry that names another term, and no leader has the term 0.
     pub(crate) fn raise(level: u16) -> Self {
-        Self::Apply { stamp: Stamp::default(), level, term: Some(0), op: Bytes::default() }
+        Self::Apply { stamp: Stamp::default(), level, term: Some(0), op: Bytes::default(), kind: 0 }
+    }
+
+    /// Returns what the throttle needs to know, unless the entry is cheap.
+    pub(crate) fn weight(&self) -> Option<Weight> {
+        match self {
+            Self::Apply { op, kind, .. } if !op.is_empty() => {
+                Some(Weight { kind: *kind, bytes: op.len() as u32 })
+            }
+            _ => None,
+        }
     }
 
     /// Returns the encoded operation of the machine, if the entry has one.
@@ -130,9 +144,17 @@ pub(crate) fn encode<T: Serialize + DeserializeOwned>(
     value: &T,
     depth: usize,
 ) -> Result<Bytes, String> {
+    encode_with_kind(value, depth).map(|(bytes, _)| bytes)
+}
+
+#[inline]
+fn encode_with_kind<T: Serialize + DeserializeOwned>(
+    value: &T,
+    depth: usize,
+) -> Result<(Bytes, u8), String> {
     let mut bytes = BUFFER.try_with(Cell::take).unwrap_or_default();
     bytes.clear();
-    check::encode(value, &mut bytes, depth).map_err(|why| why.to_string())?;
+    let types = check::encode(value, &mut bytes, depth).map_err(|why| why.to_string())?;
     if bytes.len() > MAX_BYTES {
         return Err(format!("it has {} bytes, and the limit is {MAX_BYTES}", bytes.len()));
     }
@@ -141,7 +163,7 @@ pub(crate) fn encode<T: Serialize + DeserializeOwned>(
         // The thread may be ending.
         let _ = BUFFER.try_with(|it| it.set(bytes));
     }
-    Ok(encoded)
+    Ok((encoded, types.kind))
 }
 
 pub(crate) fn decode_op<M: Machine>(bytes: &[u8]) -> Result<M::Op, String> {

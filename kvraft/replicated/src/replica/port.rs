@@ -3,7 +3,7 @@
 use super::machine::Machine;
 use super::ops;
 use super::remote_calls::RemoteCalls;
-use crate::client::protocol::USER;
+use crate::client::protocol::{TAKES_DEADLINES, USER};
 use kvraft::rsm::ClientId;
 use kvraft_engine::{Hosted, NoAnswer, SessionId};
 use kvraft_host::resp::{Arguments, ErrorReply, Parsed, Parser, Writer, is_web_request};
@@ -70,9 +70,10 @@ impl<M: Machine> Port<M> {
             }
             (b"calls", _) => {
                 self.role = Role::Client;
-                writer.status("OK");
+                writer.status(TAKES_DEADLINES);
             }
             (b"call" | b"query", Role::Client) => self.calls.begin(command, writer),
+            (b"cancel", Role::Client) => self.calls.cancel(command, writer),
             (b"info", Role::Client) => writer.text(&node.info(Some("raft"))),
             // Clients choose their own ids, and need only the count.
             (b"session", Role::Client) => match node.writes() {

@@ -36,6 +36,8 @@ pub(crate) enum ReadKind {
 pub(crate) struct Read<V> {
     pub kind: ReadKind,
     pub watcher: Box<dyn Watcher<V>>,
+    /// `None` means that of the server.
+    pub timeout: Option<Duration>,
     pub _permit: Permit,
 }
 
@@ -46,10 +48,10 @@ impl<V> Read<V> {
     }
 }
 
-/// Reads that have arrived together.
+/// Reads that have arrived together, with the same timeout.
 pub(crate) struct ReadBatch<V> {
     reads: Vec<Read<V>>,
-    deadline: Instant,
+    pub deadline: Instant,
 }
 
 impl<V> ReadBatch<V> {
@@ -126,22 +128,19 @@ impl<V> Reads<V> {
             self.as_leader.retain(|it| it.watcher.is_wanted());
             self.new.extend(self.failed.drain(..).filter(|it| it.watcher.is_wanted()));
         }
-        if self.new.is_empty() {
-            return None;
-        }
-        let deadline = now + timeout;
-        let timed: Vec<_> = self.new.extract_if(.., |it| it.kind == ReadKind::Timed).collect();
-        if !timed.is_empty() {
-            return Some(ReadBatch { reads: timed, deadline });
-        }
-        let (local, others): (Vec<_>, Vec<_>) =
-            self.new.drain(..).partition(|it| it.kind == ReadKind::Local);
-        if !local.is_empty() {
+        loop {
+            // A condition shares the question of a linearizable read.
+            let class =
+                |it: &Read<V>| (it.timeout, it.kind == ReadKind::Timed, it.kind == ReadKind::Local);
+            let first @ (own_timeout, _, is_local) = class(self.new.first()?);
+            let reads = self.new.extract_if(.., |it| class(it) == first).collect();
+            let batch = ReadBatch { reads, deadline: now + own_timeout.unwrap_or(timeout) };
+            if !is_local {
+                return Some(batch);
+            }
             // Any index will do, but the server may still have to load its state.
-            self.confirmed
-                .push(Confirmed { index: 0, batch: ReadBatch { reads: local, deadline } });
+            self.on_index(batch, 0);
         }
-        if others.is_empty() { None } else { Some(ReadBatch { reads: others, deadline }) }
     }
 
     /// Takes the leader's answer to the question of a batch.

@@ -20,6 +20,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 /// Queries are refused while this many bytes wait for their connection. The client repeats them.
 const MAX_OUTPUT: usize = 32 << 20;
@@ -115,7 +116,7 @@ impl<M: Machine> RemoteCalls<M> {
         let is_call = command[0].eq_ignore_ascii_case(b"call");
         let begun = match (self.intake.permit(command.size()), command.len()) {
             (None, _) => Err(explain(&Error::Busy)),
-            (Some(permit), 5) if is_call => self.call(command, permit),
+            (Some(permit), 5 | 6) if is_call => self.call(command, permit),
             (Some(permit), 3) if !is_call => self.query(command[2].to_vec(), permit),
             _ => Err(SYNTAX_ERROR.into()),
         };
@@ -125,6 +126,15 @@ impl<M: Machine> RemoteCalls<M> {
                 self.under_way.push((tag, pending));
             }
             Err(error) => write_result(tag, Err(&error), writer),
+        }
+    }
+
+    /// Drops a call whose client has given up. It may have begun.
+    pub(crate) fn cancel(&mut self, command: Arguments<'_>, writer: &mut Writer) {
+        let tag = command.get(1).and_then(parse_integer);
+        if let Some(place) = self.under_way.iter().position(|(of, _)| Some(*of) == tag) {
+            let (tag, _) = self.under_way.swap_remove(place);
+            write_result(tag, Err(&explain(&Error::Unknown)), writer);
         }
     }
 
@@ -141,7 +151,13 @@ impl<M: Machine> RemoteCalls<M> {
             Op::of::<M>(&decode_op::<M>(&command[4]).map_err(Error::BadOperation)?, None)
         });
         let op = op.unwrap_or_else(|panic| Err(Error::BadOperation(panic_text(&*panic).into())));
-        Ok(Request::remote_call(op.map_err(|error| explain(&error))?, once, permit))
+        let (mut request, pending) =
+            Request::remote_call(op.map_err(|error| explain(&error))?, once, permit);
+        if let Some(word) = command.get(5) {
+            let millis = parse_integer(word).and_then(|it| u64::try_from(it).ok());
+            request.set_timeout(Some(Duration::from_millis(millis.ok_or(SYNTAX_ERROR)?)));
+        }
+        Ok((request, pending))
     }
 
     fn query(&self, query: Vec<u8>, permit: Permit) -> Result<Begun<M>, String> {

@@ -10,6 +10,7 @@ use super::service::MachineService;
 use kvraft::rsm::{ClientId, Seq};
 use kvraft_engine::{Once, SessionId};
 use kvraft_host::inbox::Permit;
+use std::time::Duration;
 
 pub(crate) type State<M> = Once<MachineService<M>>;
 
@@ -20,6 +21,7 @@ pub(crate) enum Request<M: Machine> {
         once: Option<(SessionId, Seq)>,
         caller: Caller<M>,
         permit: Permit,
+        timeout: Option<Duration>,
     },
     Read(Read<State<M>>),
     /// Raises the level of the state to that of the program. The read waits for that.
@@ -31,7 +33,10 @@ impl<M: Machine> Request<M> {
         let (promise, pending) = Pending::new();
         // Each id is a session of its own, with a single operation.
         let once = id.map(|RequestId(session)| (session, Seq::new(1)));
-        (Self::Operation { op, once, caller: Caller::Program(promise), permit }, pending)
+        (
+            Self::Operation { op, once, caller: Caller::Program(promise), permit, timeout: None },
+            pending,
+        )
     }
 
     pub(crate) fn remote_call(
@@ -40,12 +45,30 @@ impl<M: Machine> Request<M> {
         permit: Permit,
     ) -> (Self, Pending<Reply>) {
         let (promise, pending) = Pending::new();
-        (Self::Operation { op, once: Some(once), caller: Caller::Remote(promise), permit }, pending)
+        (
+            Self::Operation {
+                op,
+                once: Some(once),
+                caller: Caller::Remote(promise),
+                permit,
+                timeout: None,
+            },
+            pending,
+        )
     }
 
     pub(crate) fn move_cursor(op: Op, permit: Permit) -> (Self, Pending<()>) {
         let (promise, pending) = Pending::new();
-        (Self::Operation { op, once: None, caller: Caller::Feed(promise), permit }, pending)
+        (
+            Self::Operation {
+                op,
+                once: None,
+                caller: Caller::Feed(promise),
+                permit,
+                timeout: None,
+            },
+            pending,
+        )
     }
 
     pub(crate) fn read<T: Send + 'static>(
@@ -54,7 +77,7 @@ impl<M: Machine> Request<M> {
         permit: Permit,
     ) -> (Self, Pending<T>) {
         let (watcher, pending) = watcher(look);
-        (Self::Read(Read { kind, watcher, _permit: permit }), pending)
+        (Self::Read(Read { kind, watcher, timeout: None, _permit: permit }), pending)
     }
 
     /// An id from an old state would be too old from the start, so this is a linearizable read.
@@ -67,7 +90,23 @@ impl<M: Machine> Request<M> {
     pub(crate) fn upgrade(permit: Permit) -> (Self, Pending<()>) {
         let (watcher, pending) =
             watcher(|it: &State<M>| (it.service().now().level >= M::LEVEL).then_some(Ok(())));
-        (Self::Upgrade(Read { kind: ReadKind::Condition, watcher, _permit: permit }), pending)
+        (
+            Self::Upgrade(Read {
+                kind: ReadKind::Condition,
+                watcher,
+                timeout: None,
+                _permit: permit,
+            }),
+            pending,
+        )
+    }
+
+    /// Replaces the server's timeout.
+    pub(crate) fn set_timeout(&mut self, own: Option<Duration>) {
+        let (Self::Operation { timeout, .. }
+        | Self::Read(Read { timeout, .. })
+        | Self::Upgrade(Read { timeout, .. })) = self;
+        *timeout = own;
     }
 
     /// Answers that the server has ended.

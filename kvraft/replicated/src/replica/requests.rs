@@ -19,7 +19,7 @@ use super::snapshots::{LongSaves, SnapshotTimer};
 use super::status::Status;
 use kvraft::rsm::{Outcome, Stamp};
 use kvraft_engine::NoAnswer;
-use kvraft_host::calls::{CallResult, Callable, Calls, Failure, Waiting};
+use kvraft_host::calls::{Call, CallResult, Callable, Calls, Failure, Waiting};
 use kvraft_host::dispatch::Cx;
 use kvraft_host::inbox::Permit;
 use kvraft_host::{CallError, Server, Stopwatch, list_members};
@@ -28,7 +28,7 @@ use raft::{Consensus, Index, Term};
 use std::time::Duration;
 
 /// Who waits for the result of a call to the leader.
-enum Waiter<M: Machine> {
+pub(crate) enum Waiter<M: Machine> {
     Operation { caller: Caller<M>, has_id: bool, _permit: Permit },
     Reads(ReadBatch<State<M>>),
     Raise,
@@ -60,7 +60,8 @@ struct OwnEntry {
 }
 
 pub(crate) struct Requests<M: Machine> {
-    calls: Calls<MachineService<M>, Waiter<M>>,
+    pub calls: Calls<MachineService<M>, Waiter<M>>,
+    timeout: Duration,
     reads: Reads<State<M>>,
     /// Answers that are sent at the end of the turn, when the status shows their entries.
     unsent: Vec<(Caller<M>, Result<Reply, Error>)>,
@@ -84,7 +85,8 @@ pub(crate) struct Requests<M: Machine> {
 impl<M: Machine> Requests<M> {
     pub(crate) fn new(id: usize, settings: Settings) -> Self {
         Self {
-            calls: Calls::new(settings.timeout, settings.stopwatch),
+            calls: Calls::new(settings.stopwatch),
+            timeout: settings.timeout,
             reads: Reads::new(),
             unsent: Vec::new(),
             own_entry: OwnEntry::default(),
@@ -112,13 +114,18 @@ impl<M: Machine> Requests<M> {
     pub(crate) fn add(&mut self, requests: impl IntoIterator<Item = Request<M>>, now: Instant) {
         for request in requests {
             match request {
-                Request::Operation { op, once, caller, permit } => {
-                    let waiter =
+                Request::Operation { op, once, caller, permit, timeout } => {
+                    let mut timeout = timeout.unwrap_or(self.timeout);
+                    if matches!(caller, Caller::Remote(_)) {
+                        // After the server's own timeout, a client may find a better server.
+                        timeout = timeout.min(self.timeout);
+                    }
+                    let caller =
                         Waiter::Operation { caller, has_id: once.is_some(), _permit: permit };
-                    if op.of_machine().is_some() {
-                        self.calls.add_throttled(op, once, waiter, now);
-                    } else {
-                        self.calls.add(op, once, waiter, now);
+                    let call = Call { op, once, caller, timeout };
+                    match call.op.weight() {
+                        Some(weight) => self.calls.add_throttled(call, weight, now),
+                        None => self.calls.add(call, now),
                     }
                 }
                 Request::Read(read) => self.reads.add(read),
@@ -128,10 +135,15 @@ impl<M: Machine> Requests<M> {
                 }
             }
         }
-        while let Some(batch) = self.reads.next_batch(now, self.calls.timeout) {
+        while let Some(batch) = self.reads.next_batch(now, self.timeout) {
             let op = if batch.is_timed() { Op::Tick(Stamp::default()) } else { Op::ReadIndex };
-            self.calls.add(op, None, Waiter::Reads(batch), now);
+            let timeout = batch.deadline.since(now);
+            self.calls.add(Call { op, once: None, caller: Waiter::Reads(batch), timeout }, now);
         }
+    }
+
+    fn add_own(&mut self, op: Op, caller: Waiter<M>, now: Instant) {
+        self.calls.add(Call { op, once: None, caller, timeout: self.timeout }, now);
     }
 
     pub(crate) fn advance(
@@ -186,7 +198,7 @@ impl<M: Machine> Requests<M> {
         self.reads.are_held = is_possible && level < common;
         self.calls.blocks_new_calls = is_possible && (level < common || wants_level);
         if self.new_cluster.take_question(now) {
-            self.calls.add(Op::ReadIndex, None, Waiter::NewCluster, now);
+            self.add_own(Op::ReadIndex, Waiter::NewCluster, now);
         }
         let wanted = if self.new_cluster.is_certain() && level < common {
             common
@@ -196,7 +208,7 @@ impl<M: Machine> Requests<M> {
             level
         };
         if self.duties.take_raise(level < wanted, now) {
-            self.calls.add(Op::raise(wanted), None, Waiter::Raise, now);
+            self.add_own(Op::raise(wanted), Waiter::Raise, now);
         }
     }
 
@@ -231,7 +243,7 @@ impl<M: Machine> Requests<M> {
     /// Ends the requests that have waited for too long while a new cluster lacks servers. Returns
     /// when the next is due.
     pub(crate) fn before_boot(&mut self, now: Instant) -> Option<Instant> {
-        let due = self.calls.expire_queued(now, self.calls.timeout);
+        let due = self.calls.sweep_queues(now);
         self.take_results(now);
         self.reads.expire(now);
         self.status.has_started = true;

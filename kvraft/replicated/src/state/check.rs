@@ -7,9 +7,9 @@
 //! 3. After a restart, no server can load its snapshot.
 //!
 //! Values lack `PartialEq`, so the second check encodes the decoded value, and compares the bytes
-//! and the [types](cbor::Types).
+//! and the [types](Types).
 
-use super::cbor::{self, Error, Result, STATE_DEPTH};
+use super::cbor::{self, Error, Result, STATE_DEPTH, Types};
 use super::difference::{FirstDifference, Order};
 use super::frozen::Frozen;
 use serde::Serialize;
@@ -29,8 +29,8 @@ pub(crate) fn encode<T: Serialize + DeserializeOwned>(
     value: &T,
     bytes: &mut Vec<u8>,
     depth: usize,
-) -> Result {
-    round_trip(value, bytes, depth, &String::new).map(drop)
+) -> Result<Types> {
+    round_trip(value, bytes, depth, &String::new).map(|(_, types)| types)
 }
 
 /// `path` returns where the value is, for errors. The decoded value is returned.
@@ -40,7 +40,7 @@ fn round_trip<T: Serialize + DeserializeOwned>(
     bytes: &mut Vec<u8>,
     depth: usize,
     path: &dyn Fn() -> String,
-) -> Result<T> {
+) -> Result<(T, Types)> {
     let start = bytes.len();
     let types = cbor::encode_into(value, bytes)?;
     let end = bytes.len();
@@ -52,7 +52,7 @@ fn round_trip<T: Serialize + DeserializeOwned>(
         return Err(changed(before, after, &path()));
     }
     bytes.truncate(end);
-    Ok(decoded)
+    Ok((decoded, types))
 }
 
 /// The variants of an `untagged` enum can have the same bytes and types. Those of a `Cow` are
@@ -64,7 +64,7 @@ fn is_same_variant<T>(one: &T, other: &T) -> bool {
 
 /// Returns what a snapshot keeps of a state, unless that is another state.
 pub(crate) fn reload<M: Serialize + DeserializeOwned>(state: &M) -> Result<M> {
-    round_trip(state, &mut Vec::new(), STATE_DEPTH, &String::new)
+    round_trip(state, &mut Vec::new(), STATE_DEPTH, &String::new).map(|(decoded, _)| decoded)
 }
 
 /// Thaws a state, unless its root comes back as another value.

@@ -16,6 +16,9 @@ const MAX_PAUSE_MS: u64 = 4_000;
 /// How often the calls are polled. There are too many to poll after each event.
 const POLL: Duration = Duration::from_millis(10);
 
+/// The longest time for which an impatient caller waits.
+const MAX_PATIENCE_MS: u64 = 1_000;
+
 /// The calls of clients have lower numbers.
 const FIRST_NUMBER: u64 = 1 << 32;
 
@@ -39,6 +42,8 @@ struct Call {
     /// The highest index that any client had seen when it began.
     seen_before: u64,
     poll: AnyCall,
+    /// When its caller drops it.
+    left_at: Option<SimTime>,
 }
 
 pub(crate) struct Bursts {
@@ -80,6 +85,7 @@ impl Bursts {
         world: &mut World<Node>,
         versions: &[Option<usize>],
         seen_before: u64,
+        may_be_impatient: bool,
     ) -> Result<(), String> {
         self.outcomes = Outcomes::default();
         let place = self.rng.below(self.sources.len() as u64) as usize;
@@ -96,9 +102,16 @@ impl Bursts {
                 numbers.push(self.next_number);
                 ops.push((source.next)(self.next_number, None, &mut self.rng)?);
             }
-            let polls = poke(world, server, |it, cx| it.call_all(cx, ops)).unwrap_or_default();
+            let patience = Duration::from_millis(self.rng.below(MAX_PATIENCE_MS));
+            let (timeout, left_at) = match self.rng.below(4) {
+                0 if may_be_impatient => (Some(patience), None),
+                1 if may_be_impatient => (None, Some(world.now() + patience)),
+                _ => (None, None),
+            };
+            let polls =
+                poke(world, server, |it, cx| it.call_all(cx, ops, timeout)).unwrap_or_default();
             for (number, poll) in numbers.into_iter().zip(polls) {
-                self.under_way.push(Call { number, seen_before, poll });
+                self.under_way.push(Call { number, seen_before, poll, left_at });
             }
         }
         Ok(())
@@ -118,6 +131,7 @@ impl Bursts {
         self.poll_at = now + POLL;
         for mut call in std::mem::take(&mut self.under_way) {
             match (call.poll)() {
+                Poll::Pending if call.left_at.is_some_and(|at| at <= now) => {}
                 Poll::Pending => self.under_way.push(call),
                 Poll::Ready(Ok(reply)) => {
                     seen = seen.max(history.check_reply(call.number, &*reply, call.seen_before)?);

@@ -1,6 +1,7 @@
 //! A simulated server, of any version.
 
 use super::Testable;
+use super::hardware::{Costs, Hardware, Links, stopwatch, use_costs};
 use super::observed::Observed;
 use super::value::Value;
 use super::version::{Change, ChangeOf, Version};
@@ -13,9 +14,8 @@ use crate::replica::service::MachineService;
 use crate::{Builder, Error, Pending, RequestId, Status};
 use kvraft_engine::recorded::Setup;
 use kvraft_engine::{ChangeOutcome, ChangeRequest, NoAnswer, OnceOp};
-use kvraft_host::calls::TIMEOUT;
 use kvraft_host::inbox::Permit;
-use kvraft_host::{Figures, GatewayFrontend, Published, Server, Stopwatch};
+use kvraft_host::{Figures, GatewayFrontend, Published, Server};
 use labrpc::{Context, Instant, NodeId, Persister, Process};
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -46,8 +46,13 @@ pub(crate) trait AnyServer: Process<Message = Message> {
     /// Makes a call without a request id, and drops it before it begins.
     fn call_and_drop(&mut self, cx: &mut Cx<'_>, op: Op);
 
-    /// Begins calls without request ids.
-    fn call_all(&mut self, cx: &mut Cx<'_>, ops: Vec<Op>) -> Vec<AnyCall>;
+    /// Begins calls without request ids. By default, they have the timeout of the server.
+    fn call_all(
+        &mut self,
+        cx: &mut Cx<'_>,
+        ops: Vec<Op>,
+        timeout: Option<Duration>,
+    ) -> Vec<AnyCall>;
 
     /// Reads the index of the last change.
     fn read(&mut self, cx: &mut Cx<'_>, kind: ReadKind) -> Pending<u64>;
@@ -74,7 +79,9 @@ pub(crate) struct SimulatedServer<M: Testable> {
     server: Server<MachineService<Observed<M>>>,
     clients: GatewayFrontend<Port<Observed<M>>>,
     requests: RefCell<Requests<Observed<M>>>,
-    apply_time: Duration,
+    hardware: Hardware,
+    costs: Costs,
+    links: Links,
     /// Until when the changes of the last step occupy the server.
     busy_until: Option<Instant>,
     /// What has arrived meanwhile.
@@ -93,27 +100,25 @@ impl<M: Testable> SimulatedServer<M> {
         cx: &mut Cx<'_>,
         service: MachineService<Observed<M>>,
         version: Rc<Version<M>>,
-        apply_time: Duration,
+        hardware: Hardware,
         log_limit: u64,
     ) -> Self {
         let id = cx.me.index() + 1;
-        // Short times, so that a run has many elections and timeouts. A slow machine needs longer
-        // ones, as it would on real servers.
-        let election_timeout = Duration::from_millis(200).max(10 * apply_time);
-        let timeout = (TIMEOUT / 5).max(100 * apply_time);
-        let builder = Builder::<M>::new(id, Vec::new()).election_timeout(election_timeout);
+        let builder =
+            Builder::<M>::new(id, Vec::new()).election_timeout(hardware.election_timeout());
         let mut config = builder.log_limit(log_limit).options.config();
         config.part_bytes = Some(PART_BYTES);
         let setup = Setup::of::<MachineService<Observed<M>>>(SERVERS, config, 0);
         let mut server = setup.boot(cx, service);
         server.embed();
         let settings = Settings {
-            timeout,
+            timeout: hardware.timeout(),
             stops_in_minority: true,
             time_of_day: 0,
-            stopwatch: Stopwatch::Simulated(apply_time),
+            stopwatch,
         };
         Self {
+            costs: version.costs(hardware),
             version,
             server,
             clients: GatewayFrontend::new(
@@ -121,7 +126,8 @@ impl<M: Testable> SimulatedServer<M> {
                 Figures::new(0, Published::default()),
             ),
             requests: RefCell::new(Requests::new(id, settings)),
-            apply_time,
+            hardware,
+            links: Links::default(),
             busy_until: None,
             inputs: Vec::new(),
         }
@@ -133,7 +139,11 @@ impl<M: Testable> SimulatedServer<M> {
         if self.busy_until.is_some_and(|at| cx.now < at) {
             return;
         }
-        let changes = self.changes();
+        while let Some((from, message)) = self.links.next_arrived(cx.now) {
+            self.inputs.push(Input::Message(from, message));
+        }
+        use_costs(&self.costs);
+        let began = stopwatch();
         if self.busy_until.is_some() {
             self.requests.get_mut().send_answers();
         }
@@ -148,13 +158,8 @@ impl<M: Testable> SimulatedServer<M> {
         let requests = self.requests.get_mut();
         requests.add(None, cx.now);
         requests.advance(&mut self.clients, &mut self.server, cx, &runtime::Status::default());
-        let time = self.apply_time * self.changes().saturating_sub(changes) as u32;
+        let time = stopwatch().saturating_sub(began);
         self.busy_until = (!time.is_zero()).then(|| cx.now + time);
-    }
-
-    /// Returns how many changes of the machine haven't been taken.
-    fn changes(&self) -> usize {
-        self.server.server().service().service().machine.changes.borrow().len()
     }
 
     fn begin<T>(
@@ -182,10 +187,16 @@ impl<M: Testable> AnyServer for SimulatedServer<M> {
         self.requests.get_mut().add([request], cx.now);
     }
 
-    fn call_all(&mut self, cx: &mut Cx<'_>, ops: Vec<Op>) -> Vec<AnyCall> {
+    fn call_all(
+        &mut self,
+        cx: &mut Cx<'_>,
+        ops: Vec<Op>,
+        timeout: Option<Duration>,
+    ) -> Vec<AnyCall> {
         let mut calls = Vec::new();
         for op in ops {
-            let (request, pending) = Request::call(op, None, Permit::default());
+            let (mut request, pending) = Request::call(op, None, Permit::default());
+            request.set_timeout(timeout);
             self.requests.get_mut().add([request], cx.now);
             calls.push(any_call(pending));
         }
@@ -243,7 +254,10 @@ impl<M: Testable> Process for SimulatedServer<M> {
     type Message = Message;
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
-        self.step(cx, Some(Input::Message(from, message)));
+        if from == cx.me || self.hardware.bytes_per_second.is_none() {
+            return self.step(cx, Some(Input::Message(from, message)));
+        }
+        self.links.add(self.hardware, from, message, cx.now);
     }
 
     fn on_wakeup(&mut self, cx: &mut Cx<'_>) {
@@ -256,7 +270,8 @@ impl<M: Testable> Process for SimulatedServer<M> {
 
     fn next_wakeup(&self) -> Option<Instant> {
         let requests = self.requests.borrow().next_wakeup();
-        self.busy_until.or(self.server.next_wakeup().into_iter().chain(requests).min())
+        let wakeups = [self.server.next_wakeup(), requests, self.links.next_arrival()];
+        self.busy_until.or(wakeups.into_iter().flatten().min())
     }
 
     fn steps_during_sync(&self) -> bool {
@@ -319,6 +334,8 @@ pub(crate) fn poll<T>(pending: &mut Pending<T>) -> Poll<Result<T, Error>> {
     Pin::new(pending).poll(&mut task::Context::from_waker(Waker::noop()))
 }
 
+#[cfg(test)]
+mod load_tests;
 #[cfg(test)]
 mod overload_tests;
 #[cfg(test)]

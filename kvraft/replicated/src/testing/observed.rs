@@ -1,6 +1,7 @@
 //! Notes each change of a machine.
 
 use super::Testable;
+use super::hardware::spend;
 use super::value::short;
 use crate::replica::ops::encode;
 use crate::state::cbor::OP_DEPTH;
@@ -72,6 +73,7 @@ impl<M: Testable> Machine for Observed<M> {
                 let text = format!("{}\nin `apply` with {op_text}", panic_text(&*panic));
                 resume_unwind(Box::new(text))
             });
+        spend(Some(op));
         let op = encode(op, OP_DEPTH).unwrap_or_default();
         let call = NotedCall { number: *number, op, op_text, reply: reply.clone() };
         self.note(at, Cause::Operation, Some(before), Some(call));
@@ -84,6 +86,7 @@ impl<M: Testable> Machine for Observed<M> {
 
     fn expire(&mut self, at: At) {
         self.machine.expire(at);
+        spend(None);
         self.note(at, Cause::Expiry, None, None);
     }
 

@@ -1,6 +1,7 @@
 //! Upgrades and replaces the servers of a run, as their operator would.
 
 use super::Totals;
+use super::hardware::Hardware;
 use super::node::{AnyServer, Cx, Node, SERVERS};
 use super::run::Test;
 use kvraft_engine::{ChangeOutcome, ChangeRequest};
@@ -60,10 +61,10 @@ impl Operator {
             let version = Rc::new(Cell::new((number < SERVERS).then_some(0)));
             installed.push(Rc::clone(&version));
             let versions = versions.clone();
-            let apply_time = if number == slower { 2 * test.apply_time } else { test.apply_time };
+            let hardware = Hardware { is_slower: number == slower, ..test.hardware };
             world.add(move |cx| {
                 let mut server =
-                    version.get().map(|it: usize| Rc::clone(&versions[it]).boot(cx, apply_time));
+                    version.get().map(|it: usize| Rc::clone(&versions[it]).boot(cx, hardware));
                 if upgrades_at_start && let Some(server) = &mut server {
                     drop(server.upgrade(cx));
                 }

@@ -6,6 +6,7 @@
 
 use super::Totals;
 use super::bursts::{Bursts, Outcomes, Source};
+use super::hardware::Hardware;
 use super::history::{History, check_order};
 use super::node::{AnyCall, Node, SERVERS, poll};
 use super::operator::{Operator, poke, server_of};
@@ -39,7 +40,7 @@ pub(crate) struct Test {
     pub versions: Vec<Rc<dyn AnyVersion>>,
     pub replaces_servers: bool,
     pub starts_upgraded: bool,
-    pub apply_time: Duration,
+    pub hardware: Hardware,
 }
 
 /// Why a run has failed.
@@ -240,7 +241,7 @@ impl<'a> Run<'a> {
             }
         }
         let term = common_term(world);
-        self.bursts.begin(world, &self.operator.versions(), self.seen)?;
+        self.bursts.begin(world, &self.operator.versions(), self.seen, false)?;
         self.wait(world, RECOVERY, "a burst doesn't end", |run| run.bursts.is_over())?;
         let Outcomes { done, refused, unknown } = self.bursts.outcomes;
         let has_election = common_term(world) != term;
@@ -303,7 +304,7 @@ impl<'a> Run<'a> {
         self.seen = self.seen.max(self.bursts.poll(world, self.history, self.totals)?);
         let is_due = (self.bursts.next_at..END_OF_FAULTS).contains(&world.now());
         if is_due && self.may_begin && self.bursts.has_sources() && self.bursts.is_over() {
-            self.bursts.begin(world, &self.operator.versions(), self.seen)?;
+            self.bursts.begin(world, &self.operator.versions(), self.seen, true)?;
         }
         let mut clients = std::mem::take(&mut self.clients);
         let result = clients.iter_mut().try_for_each(|client| self.advance(client, world));

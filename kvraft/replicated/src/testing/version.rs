@@ -4,6 +4,7 @@
 //! The first line of an error names its kind, and is the same in all runs that fail in this way.
 
 use super::Testable;
+use super::hardware::{Costs, Hardware};
 use super::node::{AnyServer, Cx, LOG_LIMIT, SimulatedServer};
 use super::observed::{Cause, Noted, NotedCall, Observed};
 use super::value::{Value, describe_difference, short};
@@ -26,6 +27,8 @@ pub(crate) type Next<M> =
 
 type MakeNext<M> = Rc<dyn Fn() -> Next<M>>;
 
+type IsSlow<M> = fn(&<M as crate::Machine>::Op) -> bool;
+
 type Invariant<M> = Rc<dyn Fn(&M) -> bool>;
 
 type Check<M> =
@@ -39,6 +42,7 @@ pub(crate) struct Version<M: crate::Machine> {
     pub clients: Vec<MakeNext<M>>,
     /// Each with its number of calls.
     pub bursts: Vec<(usize, MakeNext<M>)>,
+    pub slow_operations: Vec<(Duration, IsSlow<M>)>,
     pub invariants: Vec<(String, Invariant<M>)>,
     pub checks: Vec<(String, Check<M>)>,
     pub upgrade_checks: Vec<(String, UpgradeCheck<M>)>,
@@ -50,6 +54,7 @@ impl<M: crate::Machine> Clone for Version<M> {
             initial: Rc::clone(&self.initial),
             clients: self.clients.clone(),
             bursts: self.bursts.clone(),
+            slow_operations: self.slow_operations.clone(),
             invariants: self.invariants.clone(),
             checks: self.checks.clone(),
             upgrade_checks: self.upgrade_checks.clone(),
@@ -66,7 +71,7 @@ pub(crate) trait AnyVersion {
     /// Returns the initial state of a server, after checking it.
     fn initial_state(&self, id: usize) -> Result<Box<dyn Value>, String>;
 
-    fn boot(self: Rc<Self>, cx: &mut Cx<'_>, apply_time: Duration) -> Box<dyn AnyServer>;
+    fn boot(self: Rc<Self>, cx: &mut Cx<'_>, hardware: Hardware) -> Box<dyn AnyServer>;
 
     fn clients(&self) -> Vec<AnyClient>;
 
@@ -75,6 +80,16 @@ pub(crate) trait AnyVersion {
 }
 
 impl<M: Testable> Version<M> {
+    pub(crate) fn costs(&self, hardware: Hardware) -> Costs {
+        let slow_operations = self.slow_operations.clone();
+        Rc::new(move |op| {
+            let op = op.and_then(<dyn Any>::downcast_ref);
+            let slow = slow_operations.iter().find(|(_, is_slow)| op.is_some_and(is_slow));
+            let time = slow.map_or(hardware.apply_time, |(time, _)| *time);
+            if hardware.is_slower { 2 * time } else { time }
+        })
+    }
+
     fn check_invariants(&self, state: &M) -> Result<(), String> {
         match self.invariants.iter().find(|(_, holds)| !holds(state)) {
             Some((name, _)) => {
@@ -96,10 +111,10 @@ impl<M: Testable> AnyVersion for Version<M> {
         Ok(Box::new(MachineService::new(state)?.machine))
     }
 
-    fn boot(self: Rc<Self>, cx: &mut Cx<'_>, apply_time: Duration) -> Box<dyn AnyServer> {
+    fn boot(self: Rc<Self>, cx: &mut Cx<'_>, hardware: Hardware) -> Box<dyn AnyServer> {
         let initial = Observed::new((self.initial)(cx.me.index() + 1));
         let service = MachineService::new(initial).expect("the initial state is checked");
-        Box::new(SimulatedServer::boot(cx, service, self, apply_time, LOG_LIMIT))
+        Box::new(SimulatedServer::boot(cx, service, self, hardware, LOG_LIMIT))
     }
 
     fn clients(&self) -> Vec<AnyClient> {

@@ -204,6 +204,11 @@ impl PartFiles {
         self.files.values().map(|file| file.bytes).chain(others).sum()
     }
 
+    /// Returns the number of parts in all sets.
+    pub(crate) fn count(&self) -> usize {
+        self.files.values().map(|file| file.ends.len()).sum()
+    }
+
     pub(crate) fn in_progress(&self) -> usize {
         self.progress.frames.load(Ordering::Acquire)
     }

@@ -1,5 +1,5 @@
-//! Delays the bytes of TCP connections on this machine. It uses threads, because the timers of
-//! tokio count whole milliseconds.
+//! Delays and limits the bytes of TCP connections on this machine. It uses threads, because the
+//! timers of tokio count whole milliseconds.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -9,6 +9,13 @@ use std::sync::mpsc::channel;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+/// How a proxy treats each direction of a connection.
+#[derive(Clone, Copy, Default)]
+pub struct Link {
+    pub delay: Duration,
+    pub bytes_per_second: Option<f64>,
+}
+
 /// Passes connections from one port to another, until it is dropped.
 pub struct Proxy {
     port: u16,
@@ -17,8 +24,7 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Delays each direction by `delay`.
-    pub fn start(port: u16, target: u16, delay: Duration) -> io::Result<Self> {
+    pub fn start(port: u16, target: u16, link: Link) -> io::Result<Self> {
         let listener = TcpListener::bind(("127.0.0.1", port))?;
         let is_stopped = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&is_stopped);
@@ -29,8 +35,8 @@ impl Proxy {
                 // The server may not listen yet. The other one then connects again.
                 if let Ok(far) = TcpStream::connect(("127.0.0.1", target)) {
                     let (near, far) = (Arc::new(near), Arc::new(far));
-                    copy(Arc::clone(&near), Arc::clone(&far), delay);
-                    copy(far, near, delay);
+                    copy(Arc::clone(&near), Arc::clone(&far), link);
+                    copy(far, near, link);
                 }
             }
         });
@@ -48,13 +54,16 @@ impl Drop for Proxy {
     }
 }
 
-/// Writes each piece that is read from one socket to the other one, `delay` later.
-fn copy(from: Arc<TcpStream>, to: Arc<TcpStream>, delay: Duration) {
+/// Writes each piece that is read from one socket to the other one, a little later.
+fn copy(from: Arc<TcpStream>, to: Arc<TcpStream>, link: Link) {
     let (pieces, delayed) = channel();
     thread::spawn(move || {
         let mut buffer = vec![0; 64 << 10];
         while let Ok(length @ 1..) = (&*from).read(&mut buffer) {
-            if pieces.send((Instant::now() + delay, buffer[..length].to_vec())).is_err() {
+            if let Some(speed) = link.bytes_per_second {
+                thread::sleep(Duration::from_secs_f64(length as f64 / speed));
+            }
+            if pieces.send((Instant::now() + link.delay, buffer[..length].to_vec())).is_err() {
                 return;
             }
         }

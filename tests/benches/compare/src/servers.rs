@@ -1,6 +1,6 @@
 //! Starts servers on this machine, and stops them.
 
-use crate::proxy::Proxy;
+use crate::proxy::{Link, Proxy};
 use std::error::Error;
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -123,7 +123,11 @@ impl Cluster {
             public.clone_from(&ports);
         } else {
             for (public, port) in public.iter().zip(&ports) {
-                proxies.push(Proxy::start(public + PEER, port + PEER, delays.round_trip / 2)?);
+                proxies.push(Proxy::start(
+                    public + PEER,
+                    port + PEER,
+                    Link { delay: delays.round_trip / 2, ..Link::default() },
+                )?);
             }
         }
         let mut cluster =

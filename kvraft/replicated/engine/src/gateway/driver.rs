@@ -173,11 +173,6 @@ impl<S: Hosted, R: Extensions> Gateway<S, R> {
         self.after_step(cx);
     }
 
-    /// Returns the new [loads](Envelope::LOAD) of leaders. Call it after each step.
-    pub fn take_loads(&mut self) -> Vec<(NodeId, Envelope)> {
-        self.take_envelopes(Envelope::LOAD)
-    }
-
     fn take_envelopes(&mut self, kind: u32) -> Vec<(NodeId, Envelope)> {
         self.server.reports.extract_if(.., |(_, it)| it.kind == kind).collect()
     }

@@ -68,7 +68,11 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
                 for to in pass_to.into_iter().take(Members::MAX_SERVERS) {
                     Control::Probe { commit, pass_to: Vec::new() }.send(cx, to);
                 }
-                Control::Report(self.own_report(cx, commit)).send(cx, from);
+                let mut report = self.own_report(cx, commit);
+                if self.host.is_paced() && self.backlog() > 0 {
+                    report.has_state &= self.changes.applies_in_time(self.applied, commit, cx.now);
+                }
+                Control::Report(report).send(cx, from);
             }
             Control::Report(report) => self.changes.on_report(from, report, cx.now),
             Control::Transfer(term, last) => self.on_transfer(cx, term, last),

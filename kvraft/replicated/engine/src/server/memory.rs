@@ -5,6 +5,7 @@ use super::parts::{Joiner, Retention};
 use super::{Changes, Cx, Host, Levels, Server, Ticks, Unapplied};
 use crate::checks::TrialLoad;
 use crate::encodings::NO_NUMBER;
+use crate::members::Probed;
 use crate::{Config, Hosted};
 use raft::Index;
 use raft::beyond::Extensions;
@@ -29,6 +30,7 @@ enum Section {
     Paced,
     Growth(usize),
     TimeDriver,
+    Probed(Probed),
 }
 
 /// A value that isn't serialized with its server. A decoded server lacks it until
@@ -106,6 +108,7 @@ impl<S: Hosted, R: Extensions + Recordable> Server<S, R> {
         if self.ticks.has_driver {
             sections.push(Section::TimeDriver);
         }
+        sections.extend(self.changes.probed.map(Section::Probed));
         if sections.is_empty() { Vec::new() } else { labgob::encode(&(SECTIONS, sections)) }
     }
 
@@ -124,6 +127,7 @@ impl<S: Hosted, R: Extensions + Recordable> Server<S, R> {
                 Section::Capacities(capacities) => self.room.capacities = capacities,
                 Section::Paced => self.host = Host::Paced,
                 Section::TimeDriver => self.ticks.has_driver = true,
+                Section::Probed(probed) => self.changes.probed = Some(probed),
                 Section::Growth(bytes) => self.unapplied.growth = bytes,
             }
         }

@@ -255,6 +255,10 @@ impl Parts {
         self.work.is_none() && self.lost_at.is_none() && self.replaced.is_none()
     }
 
+    pub(crate) fn is_saving(&self) -> bool {
+        matches!(self.work, Some(Work::Saving { .. }))
+    }
+
     pub(crate) fn next_wakeup(&self) -> Option<Instant> {
         (self.work.is_some() || self.lost_at.is_some()).then_some(self.next_at)
     }

@@ -24,6 +24,11 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
         self.parts.is_loading() || self.parts.replaced.is_some()
     }
 
+    /// Returns whether a snapshot is being saved.
+    pub fn is_saving(&self) -> bool {
+        self.parts.is_saving()
+    }
+
     /// Returns false while this server waits for the state of another one, because it has lost its
     /// disk or its first snapshot, or has just been added.
     pub fn has_state(&self) -> bool {

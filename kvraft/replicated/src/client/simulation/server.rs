@@ -102,7 +102,7 @@ impl Node {
             timeout,
             stops_in_minority: true,
             time_of_day: 0,
-            stopwatch: kvraft_host::Stopwatch::Simulated(Duration::ZERO),
+            stopwatch: || Duration::ZERO,
         };
         let requests = Requests::new(id, settings);
         Self { server, requests, output: RefCell::default(), frontend, inbox, woken }

@@ -10,20 +10,32 @@ use serde::{Serialize, Serializer, ser};
 
 /// A checksum of the types in a value, which its bytes don't show. Their order doesn't count. Only
 /// one program can compare it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Types(u64);
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Types {
+    sum: u64,
+    /// A checksum of the first two variants. It depends on their order, so it isn't compared.
+    pub kind: u8,
+    variants: u8,
+}
 
 impl Types {
     #[inline]
     fn note(&mut self, name: &str) {
         let hash =
             name.bytes().fold(0_u64, |it, byte| it.wrapping_mul(1_000_003) ^ u64::from(byte));
-        self.add(Self(hash));
+        self.sum = self.sum.wrapping_add(hash);
     }
 
     #[inline]
     pub(crate) fn add(&mut self, other: Self) {
-        self.0 = self.0.wrapping_add(other.0);
+        self.sum = self.sum.wrapping_add(other.sum);
+    }
+}
+
+impl PartialEq for Types {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        self.sum == other.sum
     }
 }
 
@@ -66,6 +78,16 @@ impl Encoder<'_> {
     fn named(&mut self, name: &str) -> &mut Self {
         self.types.note(name);
         self
+    }
+
+    #[inline]
+    fn variant(&mut self, of: &str, index: u32) -> &mut Self {
+        let Types { kind, variants, .. } = &mut self.types;
+        if *variants < 2 {
+            *variants += 1;
+            *kind = kind.wrapping_mul(23).wrapping_add(index as u8).wrapping_add(1);
+        }
+        self.named(of)
     }
 
     #[inline]
@@ -199,8 +221,8 @@ impl Serializer for &mut Encoder<'_> {
         self.named(name).serialize_unit()
     }
     #[inline]
-    fn serialize_unit_variant(self, of: &str, _: u32, name: &str) -> Result {
-        self.named(of).serialize_str(name)
+    fn serialize_unit_variant(self, of: &str, index: u32, name: &str) -> Result {
+        self.variant(of, index).serialize_str(name)
     }
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result {
         if name == TABLE
@@ -216,11 +238,11 @@ impl Serializer for &mut Encoder<'_> {
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
         of: &str,
-        _: u32,
+        index: u32,
         name: &str,
         value: &T,
     ) -> Result {
-        value.serialize(self.named(of).open_variant(name)?)?;
+        value.serialize(self.variant(of, index).open_variant(name)?)?;
         self.close(1)
     }
     fn serialize_seq(self, _: Option<usize>) -> Result<Self> {
@@ -234,8 +256,8 @@ impl Serializer for &mut Encoder<'_> {
         self.named(name).open(ARRAY)
     }
     #[inline]
-    fn serialize_tuple_variant(self, of: &str, _: u32, name: &str, _: usize) -> Result<Self> {
-        self.named(of).open_variant(name)?.open(ARRAY)
+    fn serialize_tuple_variant(self, of: &str, index: u32, name: &str, _: usize) -> Result<Self> {
+        self.variant(of, index).open_variant(name)?.open(ARRAY)
     }
     fn serialize_map(self, _: Option<usize>) -> Result<Self> {
         self.open(MAP)
@@ -245,8 +267,8 @@ impl Serializer for &mut Encoder<'_> {
         self.named(name).open(MAP)
     }
     #[inline]
-    fn serialize_struct_variant(self, of: &str, _: u32, name: &str, _: usize) -> Result<Self> {
-        self.named(of).open_variant(name)?.open(MAP)
+    fn serialize_struct_variant(self, of: &str, index: u32, name: &str, _: usize) -> Result<Self> {
+        self.variant(of, index).open_variant(name)?.open(MAP)
     }
 }
 

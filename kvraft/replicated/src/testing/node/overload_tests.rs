@@ -15,7 +15,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const SERVER_IDS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Counter(u64);
+struct Counter(u64, String);
 
 impl Machine for Counter {
     type Op = ();
@@ -34,7 +34,6 @@ struct Tally {
     /// The refusals within a quarter of the timeout.
     early: u64,
     unknown: u64,
-    longest_pause: Duration,
     most_in_a_step: usize,
 }
 
@@ -50,10 +49,12 @@ impl Cluster {
         world.count_notes();
         for cost in costs {
             world.add(move |cx| {
-                let service = MachineService::new(Observed::new(Counter(0))).unwrap();
-                let version = Rc::new(Simulation::new(Counter(0)).version);
+                let service = MachineService::new(Observed::new(Counter::default())).unwrap();
+                let version = Rc::new(Simulation::new(Counter::default()).version);
                 // With a long log, Raft sends no snapshot to a server that was down.
-                SimulatedServer::boot(cx, service, version, cost, 1 << 30)
+                let hardware =
+                    Hardware { apply_time: cost, longest_apply: cost, ..Hardware::default() };
+                SimulatedServer::boot(cx, service, version, hardware, 1 << 30)
             });
         }
         world.run_for(3 * SECOND);
@@ -62,13 +63,13 @@ impl Cluster {
 
     /// Offers each of these servers this many calls a second.
     fn offer(&mut self, servers: &[NodeId], rate: u64, time: Duration) -> Tally {
-        let (mut tally, mut done_at) = (Tally::default(), self.world.now());
+        let mut tally = Tally::default();
         for tick in 0..time.as_millis() as u64 / 10 {
             let count = (tick + 1) * rate / 100 - tick * rate / 100;
             for &server in servers {
                 let op = Op::of::<Observed<Counter>>(&(0, ()), None).unwrap();
                 let ops = vec![op; count as usize];
-                let calls = self.world.poke(server, |it, cx| it.call_all(cx, ops));
+                let calls = self.world.poke(server, |it, cx| it.call_all(cx, ops, None));
                 let now = self.world.now();
                 self.under_way.extend(calls.into_iter().flatten().map(|it| (now, it)));
             }
@@ -82,7 +83,7 @@ impl Cluster {
             self.under_way.retain_mut(|(began, call)| {
                 let Poll::Ready(result) = call() else { return true };
                 match result {
-                    Ok(_) => (tally.done, done_at) = (tally.done + 1, end),
+                    Ok(_) => tally.done += 1,
                     Err(Error::Busy) => {
                         tally.busy += 1;
                         tally.early += u64::from(end < *began + SECOND / 4);
@@ -91,9 +92,23 @@ impl Cluster {
                 }
                 false
             });
-            tally.longest_pause = tally.longest_pause.max(end.since(done_at));
         }
         tally
+    }
+
+    /// Asks for a transfer until it is done, as an `Admin` does, while `other` gets calls. Returns
+    /// the longest time without a reply.
+    fn lead(&mut self, to: NodeId, other: NodeId, rate: u64) -> Duration {
+        let (mut longest, mut done_at) = (Duration::ZERO, self.world.now());
+        for _ in 0..400 {
+            self.world.poke(to, |it, cx| it.change_members(cx, ChangeRequest::Lead(to)));
+            if self.offer(&[other], rate, SECOND / 20).done > 0 {
+                done_at = self.world.now();
+            }
+            longest = longest.max(self.world.now().since(done_at));
+        }
+        assert!(self.status(to).leading_term.is_some());
+        longest
     }
 
     fn status(&self, server: NodeId) -> Status {
@@ -141,12 +156,7 @@ fn a_server_that_was_down_catches_up_under_the_peak_load_and_can_lead() {
     cluster.offer(&[other], 2 * PEAK, SECOND);
     assert!(cluster.count(leader) - cluster.count(late) < PEAK / 2 && cluster.skips() > 0);
 
-    let mut longest_pause = Duration::ZERO;
-    for _ in 0..20 {
-        cluster.world.poke(late, |it, cx| it.change_members(cx, ChangeRequest::Lead(late)));
-        longest_pause = longest_pause.max(cluster.offer(&[other], 2 * PEAK, SECOND).longest_pause);
-    }
-    assert!(cluster.status(late).leading_term.is_some() && longest_pause < SECOND * 3 / 4);
+    assert!(cluster.lead(late, other, 2 * PEAK) < SECOND * 3 / 4);
 }
 
 #[test]
@@ -162,7 +172,33 @@ fn a_cluster_that_restarts_applies_little_again() {
 }
 
 #[test]
-fn a_follower_takes_no_snapshot_while_the_servers_differ() {
+fn a_server_that_stops_saves_its_state_if_that_is_faster_than_applying_the_log_again() {
+    let mut cluster = Cluster::new([COST; 3]);
+    let [leader, stopping, _] = SERVER_IDS;
+    for server in SERVER_IDS {
+        let ballast = "x".repeat(200_000);
+        cluster
+            .world
+            .poke(server, |it, _| it.server.unrecorded_service().machine.machine.1 = ballast);
+    }
+    cluster.offer(&[leader], 1, SECOND);
+    cluster.offer(&[], 0, 8 * SECOND);
+    cluster.offer(&[leader], PEAK, SECOND * 2 / 5);
+    cluster.offer(&[], 0, SECOND / 4);
+    let unsaved = |cluster: &Cluster| {
+        let server = cluster.world.node(stopping).unwrap().server.server();
+        server.applied().get() - server.saved_state().unwrap().1.get()
+    };
+    assert!(unsaved(&cluster) > PEAK / 4);
+    cluster.world.poke(stopping, |it, _| it.requests.get_mut().calls.stop());
+    while !cluster.world.node(stopping).unwrap().requests.borrow().is_idle() {
+        cluster.world.step();
+    }
+    assert_eq!(unsaved(&cluster), 0);
+}
+
+#[test]
+fn a_follower_takes_no_snapshot_while_the_servers_differ_and_leads_only_without_its_backlog() {
     let mut cluster = Cluster::new([COST; 3]);
     let [leader, wrong, late] = SERVER_IDS;
     for server in [leader, wrong] {
@@ -178,6 +214,10 @@ fn a_follower_takes_no_snapshot_while_the_servers_differ() {
     cluster.world.resume(late);
     cluster.offer(&[leader], PEAK, 2 * SECOND);
     assert!(cluster.count(late) < 1 << 32 && cluster.skips() == 0);
+
+    // So it has a backlog of two seconds, which would be an outage if it led now.
+    let pause = cluster.lead(late, leader, PEAK / 4);
+    assert!(pause < SECOND * 3 / 4, "{pause:?}");
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn boot(changes: [u64; 3]) -> (Servers, [NodeId; 3]) {
                 cx,
                 MachineService::new(initial).unwrap(),
                 version,
-                Duration::ZERO,
+                Hardware::default(),
                 LOG_LIMIT,
             )
         })
@@ -111,8 +111,13 @@ fn a_snapshot_lacks_the_level_that_its_leader_has_only_proposed() {
 #[test]
 fn a_leader_does_not_refuse_an_operation_of_a_level_that_it_lacks() {
     let (world, servers) = cluster();
-    let unreadable =
-        |level| Op::Apply { stamp: Stamp::default(), level, term: None, op: vec![0xf5].into() };
+    let unreadable = |level| Op::Apply {
+        stamp: Stamp::default(),
+        level,
+        term: None,
+        op: vec![0xf5].into(),
+        kind: 0,
+    };
     assert!(service(&world, servers[0]).refuses(&unreadable(1)).is_some());
     assert!(service(&world, servers[0]).refuses(&unreadable(2)).is_none());
 }

@@ -1,0 +1,251 @@
+//! Loads from half to ten times the peak, whatever the limit is: `apply`, a link, or its length.
+
+use super::*;
+use crate::testing::Simulation;
+use crate::{At, Machine};
+use labrpc::{Network, SimTime, World};
+use serde::{Deserialize, Serialize};
+
+const MS: Duration = Duration::from_millis(1);
+const TICK: Duration = Duration::from_millis(10);
+const SECOND: Duration = Duration::from_secs(1);
+const SLOW: Duration = Duration::from_millis(50);
+
+const ALL: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
+const LEADER: [NodeId; 1] = [ALL[0]];
+const FOLLOWER: [NodeId; 1] = [ALL[2]];
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Counter(u64);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Work {
+    Fast,
+    Slow,
+    Long(String),
+}
+
+impl Machine for Counter {
+    type Op = Work;
+    type Reply = ();
+
+    fn apply(&mut self, _: &Work, _: At) {
+        self.0 += 1;
+    }
+}
+
+/// How long a caller waits.
+#[derive(Clone, Copy, Debug)]
+enum Patience {
+    /// Until the server's timeout of five seconds.
+    Default,
+    Timeout(Duration),
+    /// It drops its call after this time. The server learns nothing before.
+    Leaves(Duration),
+}
+
+#[derive(Debug, Default)]
+struct Tally {
+    calls: u64,
+    done: u64,
+    busy: u64,
+    unknown: u64,
+    left: u64,
+}
+
+struct Cluster {
+    world: World<SimulatedServer<Counter>>,
+    patience: Patience,
+    under_way: Vec<(SimTime, AnyCall)>,
+    tally: Tally,
+}
+
+impl Cluster {
+    /// The first server leads. An operation that isn't slow takes `apply_time`.
+    fn new(apply_time: Duration, round_trip: Duration, bytes_per_second: u64) -> Self {
+        let delay = MS / 5..MS / 2;
+        let mut world = World::new(1, Network { delay, ..Network::reliable() });
+        let test = Simulation::new(Counter(0))
+            .apply_time(apply_time)
+            .slow_operations(SLOW, |op| matches!(op, Work::Slow))
+            .links(round_trip, bytes_per_second);
+        for _ in ALL {
+            let (version, hardware) = (Rc::new(test.version.clone()), test.hardware);
+            world.add(move |cx| {
+                let service = MachineService::new(Observed::new(Counter(0))).unwrap();
+                SimulatedServer::boot(cx, service, Rc::clone(&version), hardware, 1 << 30)
+            });
+        }
+        world.run_for(10 * SECOND);
+        assert!(world.node(ALL[0]).unwrap().status().leading_term.is_some());
+        Self { world, patience: Patience::Default, under_way: Vec::new(), tally: Tally::default() }
+    }
+
+    fn nearby(apply_time: Duration) -> Self {
+        Self::new(apply_time, Duration::ZERO, 1 << 40)
+    }
+
+    fn call(&mut self, server: NodeId, work: impl IntoIterator<Item = Work>) {
+        let encode = |work| Op::of::<Observed<Counter>>(&(0, work), None).unwrap();
+        let ops: Vec<Op> = work.into_iter().map(encode).collect();
+        self.tally.calls += ops.len() as u64;
+        let timeout = if let Patience::Timeout(time) = self.patience { Some(time) } else { None };
+        let calls = self.world.poke(server, |it, cx| it.call_all(cx, ops, timeout)).unwrap();
+        let now = self.world.now();
+        self.under_way.extend(calls.into_iter().map(|it| (now, it)));
+    }
+
+    fn tick(&mut self) {
+        let end = self.world.now() + TICK;
+        while self.world.step_until(end) {
+            for server in self.world.processes() {
+                server.take_changes();
+                server.send_answers();
+            }
+        }
+        self.under_way.retain_mut(|(began, call)| {
+            let has_left = matches!(self.patience, Patience::Leaves(time) if end >= *began + time);
+            match call() {
+                Poll::Pending if has_left => self.tally.left += 1,
+                Poll::Pending => return true,
+                Poll::Ready(Ok(_)) => self.tally.done += 1,
+                Poll::Ready(Err(Error::Busy)) => self.tally.busy += 1,
+                Poll::Ready(Err(_)) => self.tally.unknown += 1,
+            }
+            false
+        });
+    }
+
+    /// Waits for all calls, and begins a new tally.
+    fn finish(&mut self) -> Tally {
+        while !self.under_way.is_empty() {
+            self.tick();
+        }
+        std::mem::take(&mut self.tally)
+    }
+
+    /// Spreads calls over some servers for ten seconds. Returns the successes in that time too.
+    fn offer(&mut self, servers: &[NodeId], rate: u64, work: fn(u64) -> Work) -> (u64, Tally) {
+        for tick in 0..1_000 {
+            for (place, server) in (0..).zip(servers) {
+                let numbers = tick * rate / 100..(tick + 1) * rate / 100;
+                self.call(
+                    *server,
+                    numbers.filter(|it| it % servers.len() as u64 == place).map(work),
+                );
+            }
+            self.tick();
+        }
+        (self.tally.done, self.finish())
+    }
+
+    fn applied(&self) -> u64 {
+        self.world.node(ALL[0]).unwrap().server.server().service().service().machine.machine.0
+    }
+}
+
+/// Checks that the cluster serves the load or its peak, and that callers learn their outcomes.
+#[track_caller]
+fn check_loads(cluster: impl Fn() -> Cluster, peak: u64, work: fn(u64) -> Work) {
+    let mut failures = Vec::new();
+    for (servers, rate) in [
+        (&ALL[..], peak / 2),
+        (&ALL, peak),
+        (&ALL, 10 * peak),
+        (&LEADER, 2 * peak),
+        (&FOLLOWER, 2 * peak),
+    ] {
+        let mut cluster = cluster();
+        let (in_time, tally) = cluster.offer(servers, rate, work);
+        let wasted = cluster.applied() - tally.done;
+        let row = format!(
+            "{rate} a second at {servers:?}: {in_time} in time, {wasted} wasted, {tally:?}"
+        );
+        println!("{row}");
+        let is_served =
+            in_time >= 8 * rate.min(peak) && (rate >= peak || tally.done == tally.calls);
+        if !is_served || tally.unknown * 100 >= tally.calls || wasted * 10 > tally.done {
+            failures.push(row);
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn operations_of_unequal_cost_keep_the_peak() {
+    let one_in_ten = |number| if number % 10 == 0 { Work::Slow } else { Work::Fast };
+    check_loads(|| Cluster::nearby(MS / 10), 196, one_in_ten);
+}
+
+#[test]
+fn a_narrow_link_keeps_its_peak() {
+    let long = |_| Work::Long("x".repeat(2_000));
+    check_loads(|| Cluster::new(Duration::ZERO, Duration::ZERO, 100_000), 48, long);
+}
+
+#[test]
+fn a_long_link_costs_no_rate() {
+    check_loads(|| Cluster::new(5 * MS, 200 * MS, 1 << 40), 200, |_| Work::Fast);
+    check_loads(|| Cluster::new(MS, 200 * MS, 1 << 40), 20, |_| Work::Slow);
+}
+
+#[test]
+fn callers_that_wait_for_a_second_get_the_peak() {
+    for patience in [Patience::Timeout(SECOND), Patience::Leaves(SECOND)] {
+        check_loads(|| Cluster { patience, ..Cluster::nearby(5 * MS) }, 200, |_| Work::Fast);
+    }
+}
+
+#[test]
+fn a_call_that_cannot_make_it_stays_out_of_the_log() {
+    let mut cluster = Cluster::new(MS, 200 * MS, 1 << 40);
+    for _ in 0..3 {
+        cluster.call(ALL[0], [Work::Fast]);
+        (0..15).for_each(|_| cluster.tick());
+    }
+    cluster.patience = Patience::Timeout(100 * MS);
+    cluster.call(ALL[0], vec![Work::Fast; 5]);
+    let tally = cluster.finish();
+    assert_eq!((tally.done, tally.busy, cluster.applied()), (3, 5, 3), "{tally:?}");
+}
+
+#[test]
+fn callers_that_leave_at_once_fill_no_log() {
+    let mut cluster = Cluster { patience: Patience::Leaves(3 * TICK), ..Cluster::nearby(MS) };
+    cluster.offer(&ALL, 200, |_| Work::Slow);
+    cluster.patience = Patience::Timeout(2 * SECOND);
+    cluster.call(ALL[0], [Work::Fast]);
+    let tally = cluster.finish();
+    assert_eq!(tally.done, 1, "{tally:?}");
+}
+
+#[test]
+fn fast_calls_are_not_refused_behind_slow_ones_or_long_after_them() {
+    let mut cluster = Cluster::new(Duration::ZERO, 80 * MS, 1 << 40);
+    cluster.call(ALL[0], [vec![Work::Slow; 24], vec![Work::Fast; 2_000]].concat());
+    assert_eq!(cluster.finish().done, 2_024);
+    for _ in 0..10 {
+        cluster.call(ALL[0], [Work::Slow]);
+        cluster.finish();
+    }
+    cluster.world.run_for(5 * SECOND);
+    cluster.call(ALL[2], vec![Work::Fast; 500]);
+    assert_eq!(cluster.finish().done, 500);
+}
+
+#[test]
+fn slow_calls_directly_after_thousands_of_fast_ones_have_known_outcomes() {
+    let mut cluster = Cluster::nearby(Duration::ZERO);
+    cluster.call(ALL[0], [vec![Work::Fast; 3_000], vec![Work::Slow; 300]].concat());
+    let tally = cluster.finish();
+    assert!(tally.unknown == 0 && tally.done >= 3_080, "{tally:?}");
+    assert_eq!(cluster.applied(), tally.done);
+}
+
+#[test]
+fn a_burst_that_fits_into_the_timeout_is_done_whole_beside_other_calls() {
+    let mut cluster = Cluster::nearby(5 * MS);
+    cluster.call(ALL[0], vec![Work::Fast; 700]);
+    let (_, tally) = cluster.offer(&LEADER, 10, |_| Work::Fast);
+    assert_eq!(tally.done, 800, "{tally:?}");
+}
