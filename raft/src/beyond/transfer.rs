@@ -27,8 +27,8 @@ impl Raft {
     /// and lets it start an election. Reads go on.
     ///
     /// The leader gives up if the wait or the pause takes the longest election timeout: see
-    /// [`successor`](Self::successor). A further call never extends a pause, and the next pause
-    /// begins four such timeouts later at the earliest. A call with this server's own id ends the
+    /// [`successor`](Self::successor). A further call never extends a pause. After a pause in vain,
+    /// a new transfer first waits for four such timeouts. A call with this server's own id ends the
     /// transfer. An election that it has caused may still follow.
     pub fn transfer_leadership(
         &mut self,

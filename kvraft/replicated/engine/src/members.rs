@@ -40,6 +40,9 @@ pub(crate) struct Probed {
     commit: Index,
     #[serde(with = "times")]
     at: Instant,
+    /// When the server has last [applied in time](Changes::applies_in_time).
+    #[serde(with = "times")]
+    was_fit_at: Option<Instant>,
 }
 
 /// A server's answer to a probe. A program that knows no membership changes sends none.
@@ -220,15 +223,20 @@ impl Changes {
         self.wait_reasons.get(&server)
     }
 
-    /// Takes a probe while this server has a backlog. Returns whether it has applied in a short
-    /// time what an earlier probe had committed. Under load, the backlog may never be empty.
+    /// Takes a probe. Returns whether this server has applied what is committed, or in a short time
+    /// what was committed at an earlier probe. Under load, its backlog may never be empty.
     pub(crate) fn applies_in_time(&mut self, applied: Index, commit: Index, now: Instant) -> bool {
         let recent = self.probed.filter(|it| now <= it.at + MAX_BACKLOG);
-        let has_applied = recent.is_some_and(|it| applied >= it.commit);
-        if recent.is_none() || has_applied {
-            self.probed = Some(Probed { commit, at: now });
+        let is_fit = applied >= recent.map_or(commit, |it| it.commit.min(commit));
+        if recent.is_none() || is_fit {
+            self.probed = Some(Probed { commit, at: now, was_fit_at: is_fit.then_some(now) });
         }
-        has_applied
+        is_fit
+    }
+
+    /// Returns whether a recent report has said so.
+    pub(crate) fn has_applied_in_time(&self, now: Instant) -> bool {
+        self.probed.and_then(|it| it.was_fit_at).is_some_and(|at| now < at + REPORT_LIFETIME)
     }
 
     // ---- transfers of leadership -------------------------------------------------------------

@@ -1,5 +1,5 @@
-//! Passes the operations of a program to the gateway of its server, in order, and ends those that
-//! take too long.
+//! Passes the operations of a program to the gateway of its server, and ends those that take too
+//! long.
 
 mod detach;
 
@@ -42,6 +42,9 @@ const SWEEP_PER_CALL: Duration = Duration::from_micros(2);
 /// For how long a call that has lost its caller keeps its place in the throttle, unless its answer
 /// comes. Its entry still costs the same.
 const ABANDONED_TIME: Duration = Duration::from_secs(2);
+
+/// For how long a server that stops goes on with its queue. The runtime waits a little longer.
+const STOP_TIME: Duration = Duration::from_millis(3_500);
 
 /// Who waits for the result of a call.
 pub trait Waiting {
@@ -134,6 +137,9 @@ pub struct Calls<S: Hosted, C> {
     by_session: Vec<Option<UnderWay<C>>>,
     under_way: usize,
     sweep_at: Instant,
+    /// Whether the server stops and has calls left, and when it gives up on them.
+    is_stopping: bool,
+    stop_at: Option<Instant>,
     /// Whether the first call of the queue [can't start](Callable::can_start).
     is_queue_stalled: bool,
     /// The same for the next throttled call.
@@ -166,6 +172,8 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
             by_session: Vec::new(),
             under_way: 0,
             sweep_at: Instant::ZERO,
+            is_stopping: false,
+            stop_at: None,
             is_queue_stalled: false,
             is_throttle_stalled: false,
             finished: Vec::new(),
@@ -223,7 +231,7 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
         self.start_throttled(clients, server, cx, progress);
         clients.advance_with(server, cx, status, &mut |session, result| {
             let UnderWay { caller, since, no_answer, .. } = self.take(session, progress);
-            self.throttle.answered_at = now;
+            self.throttle.heard_at = now;
             let result = result.map_err(|why| match why {
                 NoAnswer::NoMajority => Failure::Local(no_answer),
                 why => Failure::Leader(why),
@@ -233,6 +241,9 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
             }
             since
         });
+        if self.is_stopping {
+            self.go_on_stopping(now);
+        }
         if let Some(pace) = &mut self.pace {
             pace.end_step(server);
         }
@@ -285,14 +296,14 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
             // Such a call waits for other programs, and not in a queue.
             let waits_for_level = S::needs(op) > server.server().disk_level();
             let Some((queued, refusal)) = self.throttle.take_next(cx.now) else { break };
-            let Queued { call, since, weight, .. } = queued;
+            let Queued { call, since, weight, timeout } = queued;
             if let Some(why) = refusal {
                 self.fail(call.caller, why);
             } else if let Some(session) = self.start(clients, server, cx, since, call)
                 && let Some(call) = &mut self.by_session[session]
                 && !waits_for_level
             {
-                call.ticket = Some(self.throttle.windows.enter(weight, progress));
+                call.ticket = Some(self.throttle.windows.enter(weight, timeout, progress));
             }
         }
     }
@@ -385,6 +396,8 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
             let why = if is_unsent { CallError::NotDone } else { call.no_answer };
             let caller = call.caller.take();
             if caller.is_some() && call.ticket.is_some() && !is_unsent && !has_stopped {
+                // Other callers probably wait no longer than this one.
+                call.timeout = now.since(call.since);
                 call.deadline = Some(now + ABANDONED_TIME);
                 server.withdraw(session);
                 self.throttle.on_miss();
@@ -401,7 +414,11 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
     /// Returns when a call must start or time out, or an entry be applied.
     pub fn next_wakeup(&self) -> Option<Instant> {
         let is_ready = !self.queue.is_empty() && !self.is_queue_stalled || self.throttle.has_room();
-        if is_ready && self.room() > 0 || self.pace.as_ref().is_some_and(Pace::has_work) {
+        let must_stop = self.is_stopping && self.stop_at.is_none();
+        if is_ready && self.room() > 0
+            || must_stop
+            || self.pace.as_ref().is_some_and(Pace::has_work)
+        {
             return Some(Instant::ZERO);
         }
         (self.under_way + self.queue.len() + self.throttle.len() > 0).then_some(self.sweep_at)
@@ -418,8 +435,23 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
 
     /// Notes that the server stops.
     pub fn stop(&mut self) {
-        if let Some(pace) = &mut self.pace {
+        self.is_stopping = self.pace.is_some();
+    }
+
+    /// Lets the last snapshot follow the last calls.
+    fn go_on_stopping(&mut self, now: Instant) {
+        let is_late = now >= *self.stop_at.get_or_insert(now + STOP_TIME);
+        if let Some(pace) = &mut self.pace
+            && (is_late
+                || self.under_way == 0 && (self.throttle.len() == 0 || self.is_throttle_stalled))
+        {
             pace.stop();
+            self.is_stopping = false;
+            self.finished.extend(
+                self.throttle
+                    .drain()
+                    .map(|it| (it.caller, Err(Failure::Local(CallError::Stopped)))),
+            );
         }
     }
 
@@ -429,6 +461,7 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
         (self.queue.is_empty() || self.is_queue_stalled)
             && (self.throttle.len() == 0 || self.is_throttle_stalled)
             && self.finished.is_empty()
+            && !self.is_stopping
             && self.pace.as_ref().is_none_or(Pace::is_idle)
     }
 

@@ -165,7 +165,7 @@ impl<S: Hosted> Running<S> {
         };
         let mut variant = DefaultHasher::new();
         discriminant(&op).hash(&mut variant);
-        let weight = Weight { kind: variant.finish() as u8, bytes: bytes as u32 };
+        let weight = Weight { kind: variant.finish() as u16, bytes: bytes as u32 };
         if let Err(Submission { caller, .. }) =
             self.inbox.send(Submission { op, weight, caller, permit })
         {

@@ -7,7 +7,7 @@
 //! 3. The servers work all the time, and every call ends with an unknown outcome.
 //!
 //! So calls wait at their own server, where a refusal certainly means that nothing is done. They
-//! begin in order, as the [windows](windows) have room. A call *misses* if it is dropped, or has
+//! begin as the [windows] have room, at first in order. A call *misses* if it is dropped, or has
 //! too little time left. Once many miss, the throttle *sheds* load until its queue is empty:
 //!
 //! - The newest call begins first. The oldest would begin just before its caller leaves.
@@ -80,8 +80,8 @@ pub(crate) struct Throttle<T> {
     open: Option<(NodeId, Instant)>,
     /// When the queue was last empty, or closed.
     standing_since: Instant,
-    /// When a call has last had its answer.
-    pub answered_at: Instant,
+    /// When a call has last had its answer, or has begun after a time without calls.
+    pub heard_at: Instant,
     counts: Counts,
     counted_since: Instant,
     is_growing: bool,
@@ -96,7 +96,7 @@ impl<T> Throttle<T> {
             waiting: VecDeque::new(),
             open: None,
             standing_since: Instant::ZERO,
-            answered_at: Instant::ZERO,
+            heard_at: Instant::ZERO,
             counts: Counts::default(),
             counted_since: Instant::ZERO,
             is_growing: false,
@@ -127,10 +127,10 @@ impl<T> Throttle<T> {
         let Counts { arrived, begun, missed } = std::mem::take(&mut self.counts);
         self.is_growing = arrived > begun;
         self.is_shedding |= 10 * missed > begun;
-        self.windows.shrink_unused();
+        self.windows.fade();
         if now >= self.counted_since + 2 * INTERVAL {
             // No call has begun in the last interval, or there would have been a step.
-            self.windows.shrink_unused();
+            self.windows.fade();
         }
         self.counted_since = now;
     }
@@ -144,7 +144,8 @@ impl<T> Throttle<T> {
     /// Returns whether the [next](Self::next) call needn't wait any longer.
     #[inline]
     pub(crate) fn has_room(&self) -> bool {
-        self.open.is_some() && self.next().is_some_and(|it| self.windows.has_room(it.weight))
+        self.open.is_some()
+            && self.next().is_some_and(|it| self.windows.has_room(it.weight, it.timeout))
     }
 
     /// Removes the next call. It may begin, unless it comes with a refusal.
@@ -152,12 +153,14 @@ impl<T> Throttle<T> {
     pub(crate) fn take_next(&mut self, now: Instant) -> Option<(Queued<T>, Option<CallError>)> {
         let call =
             if self.is_shedding { self.waiting.pop_back() } else { self.waiting.pop_front() }?;
-        // Only a call can find out whether an idle cluster has become faster.
-        let is_probe = self.windows.is_empty() && call.since >= self.answered_at;
-        let latency = self.windows.expected_latency(call.weight.kind);
-        let left = call.time_left(now);
-        // A call that has waited needs more, so that hardly any comes too late.
-        let is_late = left < 2 * latency && 2 * left < latency + call.timeout && !is_probe;
+        if self.windows.is_empty() && call.since >= self.heard_at {
+            // Only a call can find out how fast an idle cluster is.
+            (self.windows.latest, self.heard_at) = (None, now);
+        }
+        let ((latency, delay), left) = (self.windows.expected_latency(), call.time_left(now));
+        // The margin keeps calls from coming just too late, but leaves a new call its chance.
+        let margin = delay.max(latency / 4) + 2 * self.windows.longest_turn;
+        let is_late = left < latency + margin && 2 * left < latency + call.timeout;
         if is_late || SHORT * left <= call.timeout {
             let why = self.refuse(&call, now);
             return Some((call, Some(why)));
@@ -208,7 +211,8 @@ impl<T> Throttle<T> {
     /// worked for most of its wait.
     fn refuse(&mut self, call: &Queued<T>, now: Instant) -> CallError {
         let was_open = self.open.is_some_and(|(_, at)| 2 * now.since(at) >= now.since(call.since));
-        let works = now.since(self.answered_at) < (call.timeout / 2).max(MAX_SILENCE)
+        let works = self.windows.is_empty()
+            || now.since(self.heard_at) < (call.timeout / 2).max(MAX_SILENCE)
             || self.windows.longest_turn > INTERVAL;
         if !was_open || !works {
             return CallError::NotDone;
@@ -226,7 +230,7 @@ impl<T> Throttle<T> {
         QueueFigures {
             waiting: self.waiting.len(),
             delay: self.waiting.front().map_or(Duration::ZERO, |it| now.since(it.since)),
-            latency: self.windows.latency().unwrap_or_default(),
+            latency: self.windows.latest.unwrap_or_default().0,
             refused: self.refused,
             apply_time,
         }

@@ -42,7 +42,7 @@ pub(crate) enum Op {
         op: Bytes,
         /// Only the caller's server knows it.
         #[serde(skip)]
-        kind: u8,
+        kind: u16,
     },
     /// Switches to format 2. Version 0.4.0 can't decode this variant, or those below.
     UseFormat2,
@@ -151,7 +151,7 @@ pub(crate) fn encode<T: Serialize + DeserializeOwned>(
 fn encode_with_kind<T: Serialize + DeserializeOwned>(
     value: &T,
     depth: usize,
-) -> Result<(Bytes, u8), String> {
+) -> Result<(Bytes, u16), String> {
     let mut bytes = BUFFER.try_with(Cell::take).unwrap_or_default();
     bytes.clear();
     let types = check::encode(value, &mut bytes, depth).map_err(|why| why.to_string())?;

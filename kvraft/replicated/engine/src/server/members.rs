@@ -69,7 +69,7 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
                     Control::Probe { commit, pass_to: Vec::new() }.send(cx, to);
                 }
                 let mut report = self.own_report(cx, commit);
-                if self.host.is_paced() && self.backlog() > 0 {
+                if self.host.is_paced() {
                     report.has_state &= self.changes.applies_in_time(self.applied, commit, cx.now);
                 }
                 Control::Report(report).send(cx, from);
@@ -103,7 +103,9 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
         let status = self.raft.status();
         let has_log = status.term == term && status.last == last;
         let report = self.own_report(cx, last.index);
-        if has_log && report.has_state && report.has_room {
+        // The leader may go by a report from before a restart.
+        let has_applied = !self.host.is_paced() || self.changes.has_applied_in_time(cx.now);
+        if has_log && has_applied && report.has_state && report.has_room {
             self.raft.stand(&mut cx.nested(&mut self.outbox));
             self.after_raft(cx);
         }

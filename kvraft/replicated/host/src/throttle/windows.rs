@@ -1,39 +1,39 @@
 //! Limits the calls under way by how long they really take, as TCP Vegas limits packets.
 //!
 //! The *base* is the latency of a call that meets no queue. What a call takes beyond that, it has
-//! spent behind others: before `apply`, a disk or a link. A window is as large as keeps this delay
-//! at [`TARGET_DELAY`]. So a long link that isn't full has a large one.
+//! spent behind others: before `apply`, a disk or a link. The windows for calls and for bytes are
+//! as large as keeps this delay at [`TARGET_DELAY`]. So a long link that isn't full has large ones.
 //!
-//! A call needs room in two windows: that of all bytes, and that of the calls of its kind. With
-//! only one, thousands of fast calls would open it for thousands of slow ones.
+//! Thousands of fast calls would open them for thousands of slow ones. So the *work* under way is
+//! limited too, by what each kind of call has cost.
 
 use labrpc::Instant;
 use raft::Index;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Longer by [`TURNS`] of the longest recent turns: a server reads no message while it applies.
+/// Twice the longest recent turn comes on top, because a server reads no message while it applies.
 const TARGET_DELAY: Duration = Duration::from_millis(100);
-const TURNS: u32 = 2;
 
 /// The windows before any answer.
 const FIRST_CALLS: u64 = 8;
-const FIRST_BYTES: u64 = 64 << 10;
-
-/// What a call takes on a link or a disk beside its operation.
-const OVERHEAD_BYTES: u64 = 128;
+const FIRST_BYTES: u64 = 16 << 10;
 
 /// A window is at most this many times as large as what has been tried.
 const GROWTH: u32 = 4;
 
-/// A call that has shared the log with no more entries than this has met no queue to speak of.
+/// A call that has shared the log with no more than this has met no queue to speak of.
 const FEW_ENTRIES: u64 = 8;
+const FEW_BYTES: u64 = 2 << 10;
+
+/// The work under way may take this part of a call's timeout. Other servers have theirs too.
+const WORK_SHARE: u32 = 4;
 
 /// What is known of a call's cost before it begins.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Weight {
     /// Operations that may differ much in cost should differ in this, as an enum's variants do.
-    pub kind: u8,
+    pub kind: u16,
     /// The length of the encoded operation.
     pub bytes: u32,
 }
@@ -49,31 +49,29 @@ pub(crate) struct Progress {
 
 /// The place of a call in the windows.
 pub(crate) struct Ticket {
-    kind: u8,
-    bytes: u64,
+    weight: Weight,
+    work: Duration,
     began: Progress,
     /// How full the windows were with this call.
     calls_used: u64,
     bytes_used: u64,
+    /// How many calls of its kind had ended before.
+    ended_before: u64,
+    /// Whether the calls before it were of its kind.
+    is_among_equals: bool,
 }
 
 struct Window {
     first: u64,
     size: u64,
     used: u64,
-    /// Since the last [shrinking](Windows::shrink_unused).
+    /// Since the last [fading](Windows::fade).
     most_used: u64,
-    /// The latency of its latest answer, and how full it was for that call.
-    latest: Option<(Duration, u64)>,
 }
 
 impl Window {
     fn new(first: u64) -> Self {
-        Self { first, size: first, used: 0, most_used: 0, latest: None }
-    }
-
-    fn has_room(&self, amount: u64) -> bool {
-        self.used == 0 || self.used + amount <= self.size
+        Self { first, size: first, used: 0, most_used: 0 }
     }
 
     fn take(&mut self, amount: u64) -> u64 {
@@ -84,37 +82,43 @@ impl Window {
 
     /// Takes the latency of a call that filled the window up to `used`.
     #[inline]
-    fn adapt(&mut self, amount: u64, used: u64, latency: Duration, wanted: Duration) {
-        self.latest = Some((latency, used));
+    fn adapt(&mut self, amount: u64, used: u64, latency: u64, wanted: u64) {
+        let fitting = used.saturating_mul(wanted) / latency;
         if latency <= wanted {
-            self.size = self.size.max(scale(used, wanted, latency));
+            self.size = self.size.max(fitting);
         } else {
             // Without the root, a server that has begun early would keep the others out.
-            self.size = scale(used, wanted, latency) + (used * amount).isqrt() / 2;
+            self.size = fitting + (used * amount).isqrt() / 2;
         }
     }
 
-    fn shrink_unused(&mut self) {
+    fn fade(&mut self) {
         self.size = self.size.min(self.first.max(u64::from(GROWTH) * self.most_used));
-        self.latest.take_if(|_| self.most_used == 0);
         self.most_used = self.used;
     }
 }
 
-/// Returns how much would take the time `wanted`, if `used` takes `latency`.
-#[inline]
-fn scale(used: u64, wanted: Duration, latency: Duration) -> u64 {
-    if wanted >= GROWTH * latency {
-        return u64::from(GROWTH) * used;
-    }
-    (u128::from(used) * wanted.as_nanos() / latency.as_nanos()) as u64
+/// What a call of one kind costs.
+#[derive(Default)]
+struct Kind {
+    under_way: u64,
+    ended: u64,
+    /// The time that `apply` took for an entry, while the latest call was under way.
+    latest: Option<Duration>,
+    /// The most without other kinds around. It fades slowly: a cost can depend on the values.
+    worst: Duration,
+    /// The cost if this kind has caused all of its latest delay. Fast calls can't dilute that.
+    bound: Duration,
 }
 
 pub(crate) struct Windows {
+    calls: Window,
     bytes: Window,
-    kinds: BTreeMap<u8, Window>,
+    kinds: BTreeMap<u16, Kind>,
+    work: Duration,
     base: Option<Duration>,
-    /// It fades.
+    /// The latency of the latest answer, and how many calls were under way when its call began.
+    pub latest: Option<(Duration, u64)>,
     pub longest_turn: Duration,
     /// Calls that began earlier have waited for an election, and tell nothing of a queue.
     measures_since: Instant,
@@ -123,91 +127,126 @@ pub(crate) struct Windows {
 impl Windows {
     pub(crate) fn new() -> Self {
         Self {
+            calls: Window::new(FIRST_CALLS),
             bytes: Window::new(FIRST_BYTES),
             kinds: BTreeMap::new(),
+            work: Duration::ZERO,
             base: None,
+            latest: None,
             longest_turn: Duration::ZERO,
             measures_since: Instant::ZERO,
         }
     }
 
     pub(crate) fn on_new_leader(&mut self, now: Instant) {
-        (self.base, self.measures_since) = (None, now);
+        (self.base, self.latest, self.measures_since) = (None, None, now);
     }
 
-    /// Forgets the growth that no call has needed since the last time.
-    pub(crate) fn shrink_unused(&mut self) {
+    /// Lets some of the past go, and the growth that no call has needed since the last time.
+    pub(crate) fn fade(&mut self) {
+        self.calls.fade();
+        self.bytes.fade();
         self.longest_turn -= self.longest_turn / 8;
-        self.bytes.shrink_unused();
-        self.kinds.values_mut().for_each(Window::shrink_unused);
-    }
-
-    #[inline]
-    pub(crate) fn has_room(&self, weight: Weight) -> bool {
-        self.bytes.has_room(u64::from(weight.bytes) + OVERHEAD_BYTES)
-            && self.kinds.get(&weight.kind).is_none_or(|it| it.has_room(1))
+        for kind in self.kinds.values_mut() {
+            kind.worst -= kind.worst / 256;
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.bytes.used == 0
+        self.calls.used == 0
     }
 
-    /// Returns the latency of the latest answer, unless that is long ago.
-    pub(crate) fn latency(&self) -> Option<Duration> {
-        self.bytes.latest.map(|(latency, _)| latency)
-    }
-
-    /// Returns how long a call of this kind would take now, by the latest one.
     #[inline]
-    pub(crate) fn expected_latency(&self, kind: u8) -> Duration {
-        let Some(base) = self.base else { return Duration::ZERO };
-        let Some(&Window { used, latest: Some((latency, used_then)), .. }) = self.kinds.get(&kind)
-        else {
-            return base;
+    pub(crate) fn has_room(&self, weight: Weight, timeout: Duration) -> bool {
+        let kind = self.kinds.get(&weight.kind);
+        let of_kind = kind.map_or(Duration::ZERO, |it| it.bound * it.under_way as u32);
+        let work = of_kind.max(self.work + work_of(kind, timeout));
+        self.is_empty()
+            || self.calls.used < self.calls.size
+                && self.bytes.used + u64::from(weight.bytes) <= self.bytes.size
+                && WORK_SHARE * work.saturating_sub(self.base.unwrap_or_default()) <= timeout
+    }
+
+    /// Returns how long a call would take now, by the latest one, and how much of that is a queue.
+    #[inline]
+    pub(crate) fn expected_latency(&self) -> (Duration, Duration) {
+        let Some(((latency, used), base)) = self.latest.zip(self.base) else {
+            return Default::default();
         };
-        if used + 1 >= used_then {
-            return latency;
+        let mut delay = latency.saturating_sub(base);
+        if self.calls.used + 1 < used {
+            delay = delay / used as u32 * (self.calls.used as u32 + 1);
         }
-        base + latency.saturating_sub(base) / used_then as u32 * (used as u32 + 1)
+        (base + delay, delay)
     }
 
     #[inline]
-    pub(crate) fn enter(&mut self, weight: Weight, began: Progress) -> Ticket {
-        let Weight { kind, bytes } = weight;
-        let bytes = u64::from(bytes) + OVERHEAD_BYTES;
-        let calls_used = self.kinds.entry(kind).or_insert_with(|| Window::new(FIRST_CALLS)).take(1);
-        Ticket { kind, bytes, began, calls_used, bytes_used: self.bytes.take(bytes) }
+    pub(crate) fn enter(&mut self, weight: Weight, timeout: Duration, began: Progress) -> Ticket {
+        let kind = self.kinds.entry(weight.kind).or_default();
+        kind.under_way += 1;
+        let (work, ended_before) = (work_of(Some(kind), timeout), kind.ended);
+        self.work += work;
+        let (calls_used, bytes_used) = (self.calls.take(1), self.bytes.take(weight.bytes.into()));
+        let is_among_equals = kind.under_way == calls_used;
+        Ticket { weight, work, began, calls_used, bytes_used, ended_before, is_among_equals }
     }
 
     /// Frees the place of a call that has had its answer, or has waited for one in vain. Answers
     /// should take well under `timeout`.
     #[inline]
     pub(crate) fn leave(&mut self, ticket: &Ticket, timeout: Duration, ended: Progress) {
-        let calls = self.kinds.get_mut(&ticket.kind).expect("`enter` has added it");
-        calls.used -= 1;
-        self.bytes.used -= ticket.bytes;
-        let began = ticket.began;
+        let &Ticket { weight, began, calls_used, .. } = ticket;
+        let kind = self.kinds.get_mut(&weight.kind).expect("`enter` has added it");
+        kind.under_way -= 1;
+        kind.ended += 1;
+        self.work -= ticket.work;
+        self.calls.used -= 1;
+        self.bytes.used -= u64::from(weight.bytes);
         if began.now < self.measures_since {
             return;
         }
-        let latency = ended.now.since(began.now);
+        let (latency, applying) =
+            (ended.now.since(began.now), ended.apply_time.saturating_sub(began.apply_time));
+        let entries = ended.commit.get().saturating_sub(began.commit.get());
+        let cost = applying / entries.clamp(1, u32::MAX.into()) as u32;
+        kind.latest = Some(cost);
+        if ticket.is_among_equals && entries <= calls_used + 1 {
+            kind.worst = kind.worst.max(cost);
+        }
+
         // The calls of other servers can fill a queue before this one has ever seen it empty.
-        let is_apply_idle = 2 * ended.apply_time.saturating_sub(began.apply_time) <= latency;
+        let is_apply_idle = 2 * applying <= latency;
         // A link can get longer. The windows then shrink until a call is alone.
-        let is_alone = ticket.bytes_used == ticket.bytes
-            && ended.commit.get() <= began.commit.get() + FEW_ENTRIES
-            && is_apply_idle;
+        let others = entries.saturating_sub(1);
+        let are_few = others < FEW_ENTRIES && others * u64::from(weight.bytes) <= FEW_BYTES;
+        let is_alone = calls_used == 1 && are_few && is_apply_idle;
         let base = self.base.filter(|base| *base < latency && !is_alone).unwrap_or(latency);
-        self.base = Some(base);
-        let mut wanted = base + TARGET_DELAY + TURNS * self.longest_turn;
-        if wanted < GROWTH * latency && latency <= base + base / 8 && is_apply_idle {
-            // A long link has no queue, so its window may grow as fast as that of a short one.
-            wanted = GROWTH * latency;
+        (self.base, self.latest) = (Some(base), Some((latency, calls_used)));
+        let equals = (kind.ended - ticket.ended_before) as u32;
+        kind.bound = latency.saturating_sub(base).max(applying) / equals;
+
+        let [latency, base, timeout, turn, target, growth] =
+            [latency, base, timeout, self.longest_turn, TARGET_DELAY, GROWTH * latency]
+                .map(|it| (it.as_nanos() as u64).max(1));
+        let mut for_calls =
+            growth.min(base + (target + 2 * turn).min(timeout.saturating_sub(base) / 2));
+        let mut for_bytes = for_calls;
+        if latency > target && latency <= base + base / 8 && is_apply_idle {
+            // A long link has no queue, and each step of growth takes long.
+            for_calls = u64::from(GROWTH) * growth;
+            // All of the latency may be the time of sending.
+            for_bytes = for_bytes.max(growth.min(timeout / u64::from(WORK_SHARE)));
         }
-        if timeout < 2 * wanted {
-            wanted = wanted.min(base + timeout.saturating_sub(base) / 2);
-        }
-        calls.adapt(1, ticket.calls_used, latency, wanted);
-        self.bytes.adapt(ticket.bytes, ticket.bytes_used, latency, wanted);
+        self.calls.adapt(1, calls_used, latency, for_calls);
+        self.bytes.adapt(weight.bytes.into(), ticket.bytes_used, latency, for_bytes);
+    }
+}
+
+/// Until a kind is measured, only a few of its calls fit.
+#[inline]
+fn work_of(kind: Option<&Kind>, timeout: Duration) -> Duration {
+    match kind {
+        Some(&Kind { latest: Some(latest), worst, .. }) => latest.max(worst),
+        _ => timeout / (WORK_SHARE * FIRST_CALLS as u32),
     }
 }

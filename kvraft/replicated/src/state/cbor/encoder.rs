@@ -14,7 +14,7 @@ use serde::{Serialize, Serializer, ser};
 pub(crate) struct Types {
     sum: u64,
     /// A checksum of the first two variants. It depends on their order, so it isn't compared.
-    pub kind: u8,
+    pub kind: u16,
     variants: u8,
 }
 
@@ -85,7 +85,7 @@ impl Encoder<'_> {
         let Types { kind, variants, .. } = &mut self.types;
         if *variants < 2 {
             *variants += 1;
-            *kind = kind.wrapping_mul(23).wrapping_add(index as u8).wrapping_add(1);
+            *kind = kind.wrapping_mul(251).wrapping_add(index as u16).wrapping_add(1);
         }
         self.named(of)
     }

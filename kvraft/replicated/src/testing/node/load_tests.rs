@@ -3,7 +3,7 @@
 use super::*;
 use crate::testing::Simulation;
 use crate::{At, Machine};
-use labrpc::{Network, SimTime, World};
+use labrpc::{CrashPoint, Network, SimTime, World};
 use serde::{Deserialize, Serialize};
 
 const MS: Duration = Duration::from_millis(1);
@@ -16,13 +16,24 @@ const LEADER: [NodeId; 1] = [ALL[0]];
 const FOLLOWER: [NodeId; 1] = [ALL[2]];
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Counter(u64);
+struct Counter(u64, String);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Work {
     Fast,
     Slow,
     Long(String),
+    /// Is slow with `true`.
+    Either(bool),
+    SlowWith(Tag),
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Tag {
+    A,
+    B,
+    C,
+    D,
 }
 
 impl Machine for Counter {
@@ -65,14 +76,16 @@ impl Cluster {
     fn new(apply_time: Duration, round_trip: Duration, bytes_per_second: u64) -> Self {
         let delay = MS / 5..MS / 2;
         let mut world = World::new(1, Network { delay, ..Network::reliable() });
-        let test = Simulation::new(Counter(0))
+        let test = Simulation::new(Counter::default())
             .apply_time(apply_time)
-            .slow_operations(SLOW, |op| matches!(op, Work::Slow))
+            .slow_operations(SLOW, |op| {
+                matches!(op, Work::Slow | Work::Either(true) | Work::SlowWith(_))
+            })
             .links(round_trip, bytes_per_second);
         for _ in ALL {
             let (version, hardware) = (Rc::new(test.version.clone()), test.hardware);
             world.add(move |cx| {
-                let service = MachineService::new(Observed::new(Counter(0))).unwrap();
+                let service = MachineService::new(Observed::new(Counter::default())).unwrap();
                 SimulatedServer::boot(cx, service, Rc::clone(&version), hardware, 1 << 30)
             });
         }
@@ -110,6 +123,7 @@ impl Cluster {
                 Poll::Pending => return true,
                 Poll::Ready(Ok(_)) => self.tally.done += 1,
                 Poll::Ready(Err(Error::Busy)) => self.tally.busy += 1,
+                Poll::Ready(Err(Error::Stopped)) => self.tally.left += 1,
                 Poll::Ready(Err(_)) => self.tally.unknown += 1,
             }
             false
@@ -184,6 +198,13 @@ fn a_narrow_link_keeps_its_peak() {
 }
 
 #[test]
+fn operations_that_each_fill_a_narrow_link_have_known_outcomes() {
+    let mut cluster = Cluster::new(Duration::ZERO, Duration::ZERO, 100_000);
+    let (_, tally) = cluster.offer(&ALL, 100, |_| Work::Long("x".repeat(10_000)));
+    assert!(tally.unknown == 0 && tally.done >= 80, "{tally:?}");
+}
+
+#[test]
 fn a_long_link_costs_no_rate() {
     check_loads(|| Cluster::new(5 * MS, 200 * MS, 1 << 40), 200, |_| Work::Fast);
     check_loads(|| Cluster::new(MS, 200 * MS, 1 << 40), 20, |_| Work::Slow);
@@ -243,9 +264,93 @@ fn slow_calls_directly_after_thousands_of_fast_ones_have_known_outcomes() {
 }
 
 #[test]
+fn a_kind_that_has_been_slow_stays_limited_after_fast_calls() {
+    let mut cluster = Cluster::nearby(Duration::ZERO);
+    for is_slow in [true, true, false, false] {
+        cluster.call(ALL[0], [Work::Either(is_slow)]);
+        cluster.finish();
+    }
+    cluster.call(ALL[0], [vec![Work::Either(false); 500], vec![Work::Either(true); 300]].concat());
+    let tally = cluster.finish();
+    assert!(tally.unknown == 0 && tally.done >= 570, "{tally:?}");
+}
+
+#[test]
+fn many_slow_kinds_share_the_limits() {
+    let tagged = |number| Work::SlowWith([Tag::A, Tag::B, Tag::C, Tag::D][number as usize % 4]);
+    check_loads(|| Cluster::nearby(MS), 20, tagged);
+}
+
+#[test]
+fn one_slow_answer_refuses_no_later_burst() {
+    let mut cluster = Cluster::nearby(Duration::ZERO);
+    cluster.world.pause(ALL[1]);
+    cluster.world.pause(ALL[2]);
+    cluster.call(ALL[0], [Work::Fast]);
+    (0..30).for_each(|_| cluster.tick());
+    cluster.world.resume(ALL[1]);
+    cluster.world.resume(ALL[2]);
+    cluster.finish();
+    cluster.patience = Patience::Timeout(200 * MS);
+    cluster.call(ALL[0], vec![Work::Fast; 100]);
+    assert_eq!(cluster.finish().done, 100);
+}
+
+#[test]
+fn a_long_link_refuses_nothing_that_fits() {
+    let mut cluster = Cluster::new(Duration::ZERO, 400 * MS, 1 << 40);
+    cluster.call(ALL[2], vec![Work::Fast; 2_000]);
+    assert_eq!(cluster.finish().done, 2_000);
+    let patience = Patience::Timeout(SECOND);
+    let mut cluster = Cluster { patience, ..Cluster::new(MS, 200 * MS, 1 << 40) };
+    let (_, tally) = cluster.offer(&FOLLOWER, 500, |_| Work::Fast);
+    assert!(tally.done >= tally.calls * 99 / 100, "{tally:?}");
+}
+
+#[test]
+fn a_server_that_stops_ends_its_queue_in_time() {
+    let mut cluster = Cluster { patience: Patience::Timeout(600 * SECOND), ..Cluster::nearby(MS) };
+    cluster.call(ALL[0], vec![Work::Slow; 800]);
+    cluster.world.poke(ALL[0], |it, _| it.requests.get_mut().calls.stop());
+    (0..450).for_each(|_| cluster.tick());
+    assert!(cluster.under_way.is_empty() && cluster.tally.done < 100, "{:?}", cluster.tally);
+}
+
+#[test]
 fn a_burst_that_fits_into_the_timeout_is_done_whole_beside_other_calls() {
     let mut cluster = Cluster::nearby(5 * MS);
     cluster.call(ALL[0], vec![Work::Fast; 700]);
     let (_, tally) = cluster.offer(&LEADER, 10, |_| Work::Fast);
     assert_eq!(tally.done, 800, "{tally:?}");
+}
+
+#[test]
+fn a_server_that_has_restarted_leads_only_without_its_backlog() {
+    let mut cluster = Cluster::nearby(MS);
+    let late = ALL[2];
+    for server in ALL {
+        cluster.world.poke(server, |it, _| {
+            it.server.unrecorded_service().machine.machine.1 = "x".repeat(3_000_000)
+        });
+    }
+    // The first calls cause a snapshot. The state is too large for another one soon.
+    for (calls, pause) in [(8, 1_000), (50, 0)] {
+        for _ in 0..calls {
+            cluster.call(ALL[0], [Work::Slow]);
+            cluster.finish();
+        }
+        (0..pause).for_each(|_| cluster.tick());
+    }
+    cluster.world.crash(late, CrashPoint::Now);
+    (0..200).for_each(|_| cluster.tick());
+    cluster.world.restart(late).unwrap();
+    for _ in 0..150 {
+        cluster.world.poke(ALL[0], |it, cx| it.change_members(cx, ChangeRequest::Lead(late)));
+        (0..4).for_each(|_| cluster.tick());
+        let server = cluster.world.node(late).unwrap();
+        if server.status().leading_term.is_some() {
+            return assert!(server.server.server().backlog() < 8);
+        }
+    }
+    panic!("it doesn't lead");
 }

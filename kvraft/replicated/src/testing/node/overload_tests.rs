@@ -224,6 +224,9 @@ fn a_follower_takes_no_snapshot_while_the_servers_differ_and_leads_only_without_
 fn followers_can_skip_one_after_the_other_and_take_only_the_state_of_the_leader() {
     let mut cluster = Cluster::new([COST; 3]);
     let [leader, first, second] = SERVER_IDS;
+    // As on a connection, a request for a part doesn't overtake the notice before it.
+    let delay = COST..COST + Duration::from_nanos(1);
+    cluster.world.set_network(Network { delay, ..Network::reliable() });
     cluster.offer(&[leader], PEAK, SECOND / 2);
     cluster.world.poke(second, |it, _| it.server.unrecorded_service().machine.machine.0 = 1 << 32);
     for late in [first, first, second] {
