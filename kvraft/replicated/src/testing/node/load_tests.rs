@@ -26,6 +26,8 @@ enum Work {
     /// Is slow with `true`.
     Either(bool),
     SlowWith(Tag),
+    /// Makes the state large.
+    Grow,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -40,8 +42,11 @@ impl Machine for Counter {
     type Op = Work;
     type Reply = ();
 
-    fn apply(&mut self, _: &Work, _: At) {
+    fn apply(&mut self, work: &Work, _: At) {
         self.0 += 1;
+        if matches!(work, Work::Grow) {
+            self.1 = "x".repeat(3_000_000);
+        }
     }
 }
 
@@ -326,13 +331,16 @@ fn a_burst_that_fits_into_the_timeout_is_done_whole_beside_other_calls() {
 
 #[test]
 fn a_server_that_has_restarted_leads_only_without_its_backlog() {
+    for ticks_down in 200..206 {
+        let backlog = backlog_of_a_leader_that_was_down(ticks_down);
+        assert!(backlog < 8, "{backlog} after {ticks_down} ticks");
+    }
+}
+
+fn backlog_of_a_leader_that_was_down(ticks_down: u32) -> u64 {
     let mut cluster = Cluster::nearby(MS);
     let late = ALL[2];
-    for server in ALL {
-        cluster.world.poke(server, |it, _| {
-            it.server.unrecorded_service().machine.machine.1 = "x".repeat(3_000_000)
-        });
-    }
+    cluster.call(ALL[0], [Work::Grow]);
     // The first calls cause a snapshot. The state is too large for another one soon.
     for (calls, pause) in [(8, 1_000), (50, 0)] {
         for _ in 0..calls {
@@ -342,14 +350,14 @@ fn a_server_that_has_restarted_leads_only_without_its_backlog() {
         (0..pause).for_each(|_| cluster.tick());
     }
     cluster.world.crash(late, CrashPoint::Now);
-    (0..200).for_each(|_| cluster.tick());
+    (0..ticks_down).for_each(|_| cluster.tick());
     cluster.world.restart(late).unwrap();
     for _ in 0..150 {
         cluster.world.poke(ALL[0], |it, cx| it.change_members(cx, ChangeRequest::Lead(late)));
         (0..4).for_each(|_| cluster.tick());
         let server = cluster.world.node(late).unwrap();
         if server.status().leading_term.is_some() {
-            return assert!(server.server.server().backlog() < 8);
+            return server.server.server().backlog();
         }
     }
     panic!("it doesn't lead");
