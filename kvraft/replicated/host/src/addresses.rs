@@ -1,7 +1,7 @@
 //! Where the servers are, and where this one listens.
 
 use super::error::{AddressError, DoubtfulName, HostError, Warning};
-use crate::LOG;
+use crate::log_target::LOG;
 use runtime::Lookup;
 use runtime::internal::plain_host;
 use std::fmt::Display;

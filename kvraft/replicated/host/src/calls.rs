@@ -5,8 +5,8 @@ mod detach;
 
 pub use detach::detach;
 
-use crate::LOG;
 use crate::dispatch::Cx;
+use crate::log_target::LOG;
 use crate::pace::{Pace, Stopwatch, real_stopwatch};
 use crate::protocol::{CallError, Server};
 use crate::throttle::{Progress, QueueFigures, Queued, Throttle, Ticket, Weight};
@@ -42,6 +42,9 @@ const SWEEP_PER_CALL: Duration = Duration::from_micros(2);
 /// For how long a call that has lost its caller keeps its place in the throttle, unless its answer
 /// comes. Its entry still costs the same.
 const ABANDONED_TIME: Duration = Duration::from_secs(2);
+
+/// The same while the whole log is applied. The call or its answer is probably lost.
+const LOST_TIME: Duration = Duration::from_millis(500);
 
 /// For how long a server that stops goes on with its queue. The runtime waits a little longer.
 const STOP_TIME: Duration = Duration::from_millis(3_500);
@@ -385,9 +388,14 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
             return;
         }
         let (has_stopped, now) = (server.server().has_stopped(), progress.now);
+        let is_log_applied =
+            server.server().applied() >= server.server().raft().status().last.index;
         for session in 0..self.by_session.len() {
             let Some(call) = &mut self.by_session[session] else { continue };
-            let is_late = call.deadline.is_some_and(|at| now >= at || has_stopped);
+            let may_be_lost = call.caller.is_none() && is_log_applied;
+            let ends_by =
+                if may_be_lost { now + ABANDONED_TIME.saturating_sub(LOST_TIME) } else { now };
+            let is_late = call.deadline.is_some_and(|at| at <= ends_by || has_stopped);
             if !is_late && !call.caller.as_ref().is_some_and(C::is_dropped) {
                 continue;
             }

@@ -1,7 +1,7 @@
 //! Figures that a server collects about its clients and its leaders.
 
-use crate::LOG;
 use crate::last_backup::LastBackup;
+use crate::log_target::LOG;
 use crate::monitoring::Published;
 use labrpc::{Instant, NodeId};
 use log::info;

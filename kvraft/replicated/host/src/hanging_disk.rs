@@ -10,7 +10,7 @@
 
 use super::dispatch::Cx;
 use super::protocol::Server;
-use crate::LOG;
+use crate::log_target::LOG;
 use kvraft_engine::{ChangeRequest, Hosted};
 use labrpc::Instant;
 use log::{info, warn};

@@ -5,7 +5,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the age of a backup includes the server's restarts")]
 
-use crate::LOG;
+use crate::log_target::LOG;
 use runtime::internal::BACKUP_TIME_FILE;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -54,6 +54,7 @@
 //! | `sockets` | outgoing connections, real or simulated |
 //! | [`resp`] | the wire format of Redis, RESP |
 //! | `password` | compares passwords |
+//! | `log_target` | the name under which a server logs |
 
 #[expect(clippy::disallowed_types, reason = "it checks which addresses this machine has")]
 mod addresses;
@@ -73,6 +74,7 @@ pub mod inspector;
 mod keepalive;
 mod last_backup;
 mod links;
+mod log_target;
 mod members;
 mod memory_limit;
 pub mod metrics;
@@ -113,6 +115,3 @@ pub use runtime::internal::Admission;
 pub use sockets::Sockets;
 pub use throttle::{QueueFigures, Weight};
 pub use view::{ClusterView, Member};
-
-/// The target of all log lines. The users of the library know only the name `replicated`.
-const LOG: &str = "replicated::server";

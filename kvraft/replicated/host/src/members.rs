@@ -1,9 +1,9 @@
 //! The membership as people and programs see it, and the command `MEMBERS`.
 
-use crate::LOG;
 use crate::addresses::{host_and_port, server_name};
 use crate::figures::Figures;
 use crate::health::live_leader;
+use crate::log_target::LOG;
 use crate::protocol::Server;
 use crate::view::{ClusterView, Member};
 use kvraft_engine::{AddedServer, ChangeOutcome, ChangeRequest, Hosted, is_same_address};

@@ -17,7 +17,7 @@ pub(crate) mod ports;
 pub(crate) use pages::Pages;
 pub use pages::{Published, end_metrics, latest_metrics};
 
-use crate::LOG;
+use crate::log_target::LOG;
 use http::answer;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream};

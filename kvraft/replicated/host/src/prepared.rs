@@ -1,6 +1,5 @@
 //! Opens the sockets and the folder of a server, and runs it.
 
-use crate::LOG;
 use crate::data_dir::{is_for_machine, mark_for_machine};
 use crate::dispatch::{Cx, Dispatch};
 use crate::error::{HostError, Wording};
@@ -9,6 +8,7 @@ use crate::frontend::GatewayFrontend;
 use crate::health::{self, Questions};
 use crate::ignored::refuse_empty_start;
 use crate::last_backup::LastBackup;
+use crate::log_target::LOG;
 use crate::monitoring::{Monitoring, Pages, Published, ports};
 use crate::options::Options;
 use crate::password;

@@ -1,7 +1,7 @@
 //! The thread on which a server runs in a program.
 
 use super::error::HostError;
-use crate::LOG;
+use crate::log_target::LOG;
 use kvraft_engine::panic_text;
 use runtime::Stopper;
 use std::cell::Cell;

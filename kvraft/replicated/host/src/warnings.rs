@@ -1,8 +1,8 @@
 //! Logs the troubles of a server, each once.
 
-use crate::LOG;
 use crate::dispatch::Cx;
 use crate::error::Warning;
+use crate::log_target::LOG;
 use crate::protocol::{Protocol, Server};
 use kvraft_engine::{CatchUp, Hosted};
 use labrpc::{Instant, NodeId};

@@ -253,8 +253,8 @@ fn lines_of_the_log() {
     converse(connect(machine.port(1)), "SET a 1\r\n", "+OK\r\n");
     stop(server);
     let log = machine.log(1).replace(|it: char| it.is_ascii_digit(), "0");
-    for end in ["figures] server 0 leads", "serve] stopped"] {
-        let line = format!("[0000-00-00T00:00:00Z INFO  kvraft_server::{end}");
+    for end in ["replicated::server] server 0 leads", "kvraft_server::serve] stopped"] {
+        let line = format!("[0000-00-00T00:00:00Z INFO  {end}");
         assert!(log.lines().any(|it| it == line), "{log}");
     }
 }

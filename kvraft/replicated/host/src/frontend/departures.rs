@@ -22,8 +22,8 @@
 //! A protocol applies the rule itself where it lets a client wait without an operation.
 
 use super::{Client, GatewayFrontend};
-use crate::LOG;
 use crate::dispatch::Dispatch;
+use crate::log_target::LOG;
 use crate::protocol::{Protocol, Server};
 use kvraft_engine::{Hosted, NoAnswer};
 use labrpc::Instant;
