@@ -83,7 +83,7 @@ impl Raft {
                 cx.send(from, Message::ReadyToLead { term: node.term() });
             }
             (Message::ReadyToLead { .. }, Role::Leader(leader)) => {
-                leader.maybe_pause(node, cx, slot)
+                leader.maybe_pause(node, cx, slot);
             }
             (Message::TimeoutNow { .. }, _) if may_lead => self.timeout_now(cx),
             _ => {}

@@ -55,6 +55,15 @@ pub fn real_stopwatch() -> Duration {
     START.elapsed()
 }
 
+/// How far a server that stops is with its last snapshot.
+#[derive(Clone, Copy, PartialEq)]
+enum LastSave {
+    /// It waits for an earlier snapshot, which may be recent enough.
+    Waiting,
+    Due,
+    Saving,
+}
+
 /// What the driver of a paced server knows.
 pub struct Pace {
     /// Whether the server may load the leader's snapshot in place of applying a backlog.
@@ -69,10 +78,7 @@ pub struct Pace {
     pub apply_time: Duration,
     /// How long the entries after the snapshot have taken, and the last entry of that snapshot.
     unsaved: (Duration, Index),
-    /// Whether the server stops, and hasn't begun its last snapshot yet.
-    wants_last_save: bool,
-    /// Whether a server that stops must wait for a snapshot.
-    waits_for_save: bool,
+    last_save: Option<LastSave>,
     /// When this server has last asked for a snapshot.
     asked_at: Instant,
     has_backlog: bool,
@@ -89,8 +95,7 @@ impl Pace {
             save_step: Duration::ZERO,
             apply_time: Duration::ZERO,
             unsaved: (Duration::ZERO, Index::BEFORE_FIRST),
-            wants_last_save: false,
-            waits_for_save: false,
+            last_save: None,
             asked_at: Instant::ZERO,
             has_backlog: false,
         }
@@ -106,20 +111,20 @@ impl Pace {
             self.maybe_save(server, cx);
             self.maybe_ask_for_snapshot(server, cx);
         }
-        if self.wants_last_save {
-            self.save_before_stop(server, cx);
+        if matches!(self.last_save, Some(LastSave::Waiting | LastSave::Due)) {
+            self.last_save = self.save_before_stop(server, cx);
         }
-        self.waits_for_save &= server.server().is_saving();
+        self.last_save.take_if(|_| !server.server().is_saving());
     }
 
     /// Notes that the server stops.
     pub fn stop(&mut self) {
-        self.wants_last_save = true;
+        self.last_save = Some(LastSave::Due);
     }
 
     /// Returns whether the server may end.
     pub fn is_idle(&self) -> bool {
-        !self.wants_last_save && !self.waits_for_save
+        self.last_save.is_none()
     }
 
     /// Notes whether there is a backlog. Call this at the end of a step.
@@ -134,7 +139,7 @@ impl Pace {
 
     /// Returns whether the next turn must come at once.
     pub fn has_work(&self) -> bool {
-        self.has_backlog || self.wants_last_save && !self.waits_for_save
+        self.has_backlog || self.last_save == Some(LastSave::Due)
     }
 
     fn apply<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
@@ -172,16 +177,19 @@ impl Pace {
         }
     }
 
-    /// Waits for a snapshot that is being saved, which may be recent enough.
-    fn save_before_stop<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
-        self.waits_for_save =
-            self.time_to_replay(server) > MAX_REPLAY.max(self.time_to_save(server));
-        if !self.waits_for_save || !server.server().is_saving() {
-            self.wants_last_save = false;
-            if self.waits_for_save {
-                self.save(server, cx);
-            }
+    fn save_before_stop<S: Hosted>(
+        &mut self,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+    ) -> Option<LastSave> {
+        if self.time_to_replay(server) <= MAX_REPLAY.max(self.time_to_save(server)) {
+            return None;
         }
+        if server.server().is_saving() {
+            return Some(LastSave::Waiting);
+        }
+        self.save(server, cx);
+        Some(LastSave::Saving)
     }
 
     fn save<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {

@@ -12,7 +12,7 @@
 //!
 //! - The newest call begins first. The oldest would begin just before its caller leaves.
 //! - If the queue has stood for long and still grows, calls are refused after a short wait, as in
-//!   CoDel.
+//!   `CoDel`.
 
 mod windows;
 
