@@ -20,14 +20,17 @@ const FIRST_CALLS: u64 = 8;
 const FIRST_BYTES: u64 = 16 << 10;
 
 /// A window is at most this many times as large as what has been tried.
-const GROWTH: u32 = 4;
+const GROWTH: u64 = 4;
 
 /// A call that has shared the log with no more than this has met no queue to speak of.
 const FEW_ENTRIES: u64 = 8;
 const FEW_BYTES: u64 = 2 << 10;
 
 /// The work under way may take this part of a call's timeout. Other servers have theirs too.
-const WORK_SHARE: u32 = 4;
+const WORK_SHARE: u64 = 4;
+
+/// A time in nanoseconds. Each call would otherwise divide several `Duration`s, which is slow.
+type Nanos = u64;
 
 /// What is known of a call's cost before it begins.
 #[derive(Clone, Copy, Debug, Default)]
@@ -50,7 +53,7 @@ pub(crate) struct Progress {
 /// The place of a call in the windows.
 pub(crate) struct Ticket {
     weight: Weight,
-    work: Duration,
+    work: Nanos,
     began: Progress,
     /// How full the windows were with this call.
     calls_used: u64,
@@ -82,7 +85,7 @@ impl Window {
 
     /// Takes the latency of a call that filled the window up to `used`.
     #[inline]
-    fn adapt(&mut self, amount: u64, used: u64, latency: u64, wanted: u64) {
+    fn adapt(&mut self, amount: u64, used: u64, latency: Nanos, wanted: Nanos) {
         let fitting = used.saturating_mul(wanted) / latency;
         if latency <= wanted {
             self.size = self.size.max(fitting);
@@ -93,7 +96,7 @@ impl Window {
     }
 
     fn fade(&mut self) {
-        self.size = self.size.min(self.first.max(u64::from(GROWTH) * self.most_used));
+        self.size = self.size.min(self.first.max(GROWTH * self.most_used));
         self.most_used = self.used;
     }
 }
@@ -104,18 +107,18 @@ struct Kind {
     under_way: u64,
     ended: u64,
     /// The time that `apply` took for an entry, while the latest call was under way.
-    latest: Option<Duration>,
+    latest: Option<Nanos>,
     /// The most without other kinds around. It fades slowly: a cost can depend on the values.
-    worst: Duration,
+    worst: Nanos,
     /// The cost if this kind has caused all of its latest delay. Fast calls can't dilute that.
-    bound: Duration,
+    bound: Nanos,
 }
 
 pub(crate) struct Windows {
     calls: Window,
     bytes: Window,
     kinds: BTreeMap<u16, Kind>,
-    work: Duration,
+    work: Nanos,
     base: Option<Duration>,
     /// The latency of the latest answer, and how many calls were under way when its call began.
     pub latest: Option<(Duration, u64)>,
@@ -130,7 +133,7 @@ impl Windows {
             calls: Window::new(FIRST_CALLS),
             bytes: Window::new(FIRST_BYTES),
             kinds: BTreeMap::new(),
-            work: Duration::ZERO,
+            work: 0,
             base: None,
             latest: None,
             longest_turn: Duration::ZERO,
@@ -159,12 +162,12 @@ impl Windows {
     #[inline]
     pub(crate) fn has_room(&self, weight: Weight, timeout: Duration) -> bool {
         let kind = self.kinds.get(&weight.kind);
-        let of_kind = kind.map_or(Duration::ZERO, |it| it.bound * it.under_way as u32);
+        let of_kind = kind.map_or(0, |it| it.bound * it.under_way);
         let work = of_kind.max(self.work + work_of(kind, timeout));
         self.is_empty()
             || self.calls.used < self.calls.size
                 && self.bytes.used + u64::from(weight.bytes) <= self.bytes.size
-                && WORK_SHARE * work.saturating_sub(self.base.unwrap_or_default()) <= timeout
+                && work.saturating_sub(self.base.map_or(0, nanos)) <= nanos(timeout) / WORK_SHARE
     }
 
     /// Returns how long a call would take now, by the latest one, and how much of that is a queue.
@@ -205,37 +208,37 @@ impl Windows {
         if began.now < self.measures_since {
             return;
         }
-        let (latency, applying) =
-            (ended.now.since(began.now), ended.apply_time.saturating_sub(began.apply_time));
+        let latency = ended.now.since(began.now);
+        let applying = nanos(ended.apply_time).saturating_sub(nanos(began.apply_time));
         let entries = ended.commit.get().saturating_sub(began.commit.get());
-        let cost = applying / entries.clamp(1, u32::MAX.into()) as u32;
+        let cost = applying / entries.max(1);
         kind.latest = Some(cost);
         if ticket.is_among_equals && entries <= calls_used + 1 {
             kind.worst = kind.worst.max(cost);
         }
 
         // The calls of other servers can fill a queue before this one has ever seen it empty.
-        let is_apply_idle = 2 * applying <= latency;
+        let is_apply_idle = 2 * applying <= nanos(latency);
         // A link can get longer. The windows then shrink until a call is alone.
         let others = entries.saturating_sub(1);
         let are_few = others < FEW_ENTRIES && others * u64::from(weight.bytes) <= FEW_BYTES;
         let is_alone = calls_used == 1 && are_few && is_apply_idle;
         let base = self.base.filter(|base| *base < latency && !is_alone).unwrap_or(latency);
         (self.base, self.latest) = (Some(base), Some((latency, calls_used)));
-        let equals = (kind.ended - ticket.ended_before) as u32;
-        kind.bound = latency.saturating_sub(base).max(applying) / equals;
 
-        let [latency, base, timeout, turn, target, growth] =
-            [latency, base, timeout, self.longest_turn, TARGET_DELAY, GROWTH * latency]
-                .map(|it| (it.as_nanos() as u64).max(1));
+        let [latency, base, timeout, turn, target] =
+            [latency, base, timeout, self.longest_turn, TARGET_DELAY].map(nanos);
+        kind.bound = (latency - base).max(applying) / (kind.ended - ticket.ended_before);
+        let latency = latency.max(1);
+        let growth = GROWTH * latency;
         let mut for_calls =
             growth.min(base + (target + 2 * turn).min(timeout.saturating_sub(base) / 2));
         let mut for_bytes = for_calls;
         if latency > target && latency <= base + base / 8 && is_apply_idle {
             // A long link has no queue, and each step of growth takes long.
-            for_calls = u64::from(GROWTH) * growth;
+            for_calls = GROWTH * growth;
             // All of the latency may be the time of sending.
-            for_bytes = for_bytes.max(growth.min(timeout / u64::from(WORK_SHARE)));
+            for_bytes = for_bytes.max(growth.min(timeout / WORK_SHARE));
         }
         self.calls.adapt(1, calls_used, latency, for_calls);
         self.bytes.adapt(weight.bytes.into(), ticket.bytes_used, latency, for_bytes);
@@ -244,9 +247,15 @@ impl Windows {
 
 /// Until a kind is measured, only a few of its calls fit.
 #[inline]
-fn work_of(kind: Option<&Kind>, timeout: Duration) -> Duration {
+fn work_of(kind: Option<&Kind>, timeout: Duration) -> Nanos {
     match kind {
         Some(&Kind { latest: Some(latest), worst, .. }) => latest.max(worst),
-        _ => timeout / (WORK_SHARE * FIRST_CALLS as u32),
+        _ => nanos(timeout) / (WORK_SHARE * FIRST_CALLS),
     }
+}
+
+/// Sums of these can't overflow, also with a timeout of `Duration::MAX`.
+#[inline]
+fn nanos(time: Duration) -> Nanos {
+    time.as_secs().min(1 << 24) * 1_000_000_000 + u64::from(time.subsec_nanos())
 }
