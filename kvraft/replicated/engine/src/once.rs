@@ -153,6 +153,12 @@ impl<S: Hosted> Once<S> {
         Self { max_level, ..self }
     }
 
+    /// Encodes what all replicas agree on: everything but the remembered results. These decide
+    /// nothing, and a server keeps more of them if it has run version 0.8.0 beside later ones.
+    pub fn agreed_state(&self) -> Vec<u8> {
+        [self.memory.encode_numbers(), self.service.save()].concat()
+    }
+
     /// Returns the service.
     pub fn service(&self) -> &S {
         &self.service

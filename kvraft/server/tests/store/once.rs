@@ -142,3 +142,18 @@ fn a_new_cluster_refuses_the_sessions_of_its_backup() {
     let session = open(&restored, 1);
     assert_eq!(apply(&mut restored, session, 1, append("y", "1")), Ok(number(1)));
 }
+
+/// A server of version 0.8.0 doesn't know the operation that forgets.
+#[test]
+fn replicas_agree_although_only_one_has_forgotten_a_result() {
+    let mut store = Once::new(Store::default());
+    let session = open(&store, 1);
+    apply(&mut store, session, 1, append("x", "1")).unwrap();
+    let mut other = store.clone();
+    let _ = other.apply(&Once::<Store>::forget(session.client, Seq::new(1)).unwrap());
+    assert_ne!(other.save(), store.save());
+    assert_eq!(other.agreed_state(), store.agreed_state());
+
+    apply(&mut other, session, 2, append("x", "")).unwrap();
+    assert_ne!(other.agreed_state(), store.agreed_state(), "the sessions differ");
+}

@@ -135,7 +135,7 @@ impl Observer {
         let is_compared =
             has_applied && !server.is_loading() && state.applied.get().is_multiple_of(one_in);
         let service = is_compared.then(|| {
-            let service = server.service().save();
+            let service = server.service().agreed_state();
             self.service_bytes = service.len();
             digest(&service)
         });

@@ -78,6 +78,11 @@ impl<T: Clone + Serialize> Memory<T> {
         self.latest.newer.len()
     }
 
+    /// Encodes everything but the results.
+    pub(crate) fn encode_numbers(&self) -> Vec<u8> {
+        labgob::encode(&(self.writes, &self.latest, self.newer_since, self.dropped))
+    }
+
     pub(crate) fn latest_number(&self, client: ClientId) -> Option<Seq> {
         self.latest.get(client).copied()
     }
