@@ -29,7 +29,7 @@ pub struct Totals {
     pub writes: usize,
     /// [Reads](Service::is_read) that were done.
     pub reads: usize,
-    /// Operations that were [refused](rsm::Outcome::Refused).
+    /// Operations that were [refused](kvraft::rsm::Outcome::Refused).
     pub refused: usize,
 }
 
