@@ -87,10 +87,6 @@ impl SandboxedBuild {
         if package == "lab" {
             // One build serves all labs, so it has all their scenarios and earlier solutions.
             features.extend(Lab::all().map(Lab::package));
-            // Submissions see the store only in lab 4B, and only with the reference master.
-            if !self.withheld.contains(&"lab4a") {
-                features.push("store");
-            }
         }
         let has_all_solutions = self.allowed.contains(&Allow::Reference);
         json!({ "path": self.root.join(folder), "default-features": has_all_solutions, "features": features })
