@@ -222,7 +222,8 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
             };
             self.is_throttle_stalled =
                 self.blocks_new_calls || !self.throttle.next().is_none_or(can_start);
-            self.throttle.update(server.leader().filter(|_| !self.is_throttle_stalled), cx.now);
+            let leader = if self.is_throttle_stalled { None } else { server.leader() };
+            self.throttle.update(leader, cx.now);
         }
         let (commit, now) = (server.server().raft().status().commit, cx.now);
         let progress = Progress { now, commit, apply_time: self.apply_time() };

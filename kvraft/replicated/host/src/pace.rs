@@ -114,7 +114,9 @@ impl Pace {
         if matches!(self.last_save, Some(LastSave::Waiting | LastSave::Due)) {
             self.last_save = self.save_before_stop(server, cx);
         }
-        self.last_save.take_if(|_| !server.server().is_saving());
+        if !server.server().is_saving() {
+            self.last_save = None;
+        }
     }
 
     /// Notes that the server stops.
