@@ -58,9 +58,10 @@ fn a_panic_ends_the_server_with_its_message() {
 fn the_queue_is_bounded() {
     let cluster = Cluster::new(2);
     let server = cluster.start(1);
-    let count = (0..200_000).position(|_| {
-        server.call(Op::Count).wait_timeout(Duration::ZERO) == Some(Err(Error::Busy))
-    });
+    // A call that is dropped leaves the queue.
+    let mut calls: Vec<_> = (0..200_000).map(|_| server.call(Op::Count)).collect();
+    let count =
+        calls.iter_mut().position(|it| it.wait_timeout(Duration::ZERO) == Some(Err(Error::Busy)));
     assert_eq!(count.map(|it| it / 100), Some(1_000));
     assert_eq!(server.upgrade().wait_timeout(Duration::ZERO), None);
     assert_eq!(server.wait_for_leadership().wait_timeout(Duration::ZERO), None);
