@@ -5,6 +5,7 @@ mod clients;
 mod servers;
 pub(crate) mod side_port;
 mod stalls;
+mod stop;
 mod syncs;
 mod tokens;
 
@@ -38,14 +39,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
+use stop::Stop;
 use syncs::Syncs;
 use tokens::{CLIENTS, SERVERS, Source, WAKER};
 
 /// If the timer is due again and again, the node calls it for this long, and then reads messages.
 const TIMER_LIMIT: Duration = Duration::from_millis(2);
-
-/// How long a node that was told to stop waits for answers to its clients.
-const STOP_LIMIT: Duration = Duration::from_secs(4);
 
 /// How many events a turn of the loop takes.
 const MAX_EVENTS: usize = 1024;
@@ -212,6 +211,7 @@ impl Node {
             link_events: self.link_events,
             side_events: self.side_events,
             busy,
+            stop: None,
         };
         running.run().or_else(Error::unless_stop)
     }
@@ -253,6 +253,7 @@ struct Running<P: Process, F, B> {
     link_events: Option<Sender<Event>>,
     side_events: Option<Sender<Event>>,
     busy: Busy,
+    stop: Option<Stop>,
 }
 
 impl<P, F, B> Running<P, F, B>
@@ -264,7 +265,6 @@ where
 {
     fn run(&mut self) -> Result<(), Error> {
         let mut events = Events::with_capacity(MAX_EVENTS);
-        let (mut stop_at, mut parts) = (None, 0);
         self.maybe_boot()?;
         if !self.cluster.is_complete() {
             let missing = self.cluster.missing().join(" ");
@@ -275,27 +275,8 @@ where
         loop {
             let now = self.state.clock.now();
             self.maybe_recover(now)?;
-            if self.stopper.is_stopping() {
-                if stop_at.is_none() {
-                    self.frontend.on_phase(Phase::Stopping);
-                }
-                // A frontend may wait for a last snapshot, however large that is.
-                if std::mem::replace(&mut parts, self.state.journal.part_count()) != parts
-                    && !self.frontend.is_idle()
-                {
-                    stop_at = Some(now + STOP_LIMIT);
-                }
-                let limit = *stop_at.get_or_insert(now + STOP_LIMIT);
-                let is_done = self.frontend.is_idle() && self.clients.is_flushed();
-                if self.process.is_none() || is_done {
-                    return self.sync_before_stop();
-                }
-                if now >= limit {
-                    self.frontend.give_up();
-                    self.clients.write(&mut self.frontend, now);
-                    return self.sync_before_stop();
-                }
-                self.client_listeners.close();
+            if self.stopper.is_stopping() && self.go_on_stopping(now) {
+                return self.sync_before_stop();
             }
             if self.listeners.is_due(now) {
                 self.accept_servers();
@@ -304,7 +285,7 @@ where
                 self.accept_clients();
             }
             self.peers.connect(now, self.poll.registry(), tokens::to_server);
-            let timeout = self.timeout(stop_at);
+            let timeout = self.timeout();
             self.busy.begin_wait();
             if !self.wait(&mut events, timeout)? {
                 continue;
@@ -340,7 +321,8 @@ where
     }
 
     /// Returns how long to wait for the next event.
-    fn timeout(&self, stop_at: Option<Instant>) -> Option<Duration> {
+    fn timeout(&self) -> Option<Duration> {
+        let stop_at = self.stop.map(|it| it.limit);
         let has_input = self.clients.has_unread() && stop_at.is_none()
             || self.clients.can_send()
             || !self.unread_servers.is_empty()
