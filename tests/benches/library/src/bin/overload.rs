@@ -9,9 +9,12 @@ mod proxy;
 use proxy::{Link, Proxy};
 use replicated::{At, Client, Machine, Pending, Replica};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
-use std::sync::RwLock;
+use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, RwLock};
+use std::task::{Context, Poll, Wake};
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
@@ -88,16 +91,28 @@ fn workloads() -> [Workload; 8] {
     ]
 }
 
-/// Returns nothing while a call is under way. An error says whether the call may be done.
-type Poll = Box<dyn FnMut() -> Option<Result<(), bool>>>;
+/// An error says whether the call may be done.
+type Call = Pin<Box<dyn Future<Output = Result<(), bool>>>>;
 
-type Caller = Box<dyn Fn(Op) -> Poll>;
+type Caller = Box<dyn Fn(Op) -> Call>;
 
-fn poll<E: From<replicated::Error> + 'static>(
-    mut call: Pending<(), E>,
+fn outcome<E: From<replicated::Error> + 'static>(
+    call: Pending<(), E>,
     may_be_done: fn(&E) -> bool,
-) -> Poll {
-    Box::new(move || Some(call.wait_timeout(Duration::ZERO)?.map_err(|it| may_be_done(&it))))
+) -> Call {
+    Box::pin(async move { call.await.map_err(|it| may_be_done(&it)) })
+}
+
+/// Reports that a call has its answer. Asking all calls would take much of a core under overload.
+struct Bell {
+    call: u64,
+    answered: Sender<u64>,
+}
+
+impl Wake for Bell {
+    fn wake(self: Arc<Self>) {
+        let _ = self.answered.send(self.call);
+    }
 }
 
 fn peers() -> Vec<String> {
@@ -139,7 +154,7 @@ impl Cluster {
     fn programs(&self, places: &[usize]) -> Vec<Caller> {
         let caller = |server: Replica<Slow>| -> Caller {
             let server = server.with_timeout(self.timeout);
-            Box::new(move |op| poll(server.call(op), replicated::Error::may_be_done))
+            Box::new(move |op| outcome(server.call(op), replicated::Error::may_be_done))
         };
         places.iter().filter_map(|place| self.server(*place)).map(caller).collect()
     }
@@ -180,7 +195,8 @@ fn offer(
 ) -> Tally {
     let (began, mut tally) = (Instant::now(), Tally::default());
     let mut last_success = began;
-    let mut under_way: VecDeque<Poll> = VecDeque::new();
+    let mut under_way: BTreeMap<u64, Call> = BTreeMap::new();
+    let (answered, due) = channel();
     let mut is_offering = true;
     while is_offering || !under_way.is_empty() {
         sleep(Duration::from_millis(10));
@@ -191,18 +207,23 @@ fn offer(
             while (tally.calls as f64) < rate * tally.time.as_secs_f64() {
                 tally.calls += 1;
                 let number = tally.calls as usize;
-                under_way
-                    .push_back(callers[number % callers.len()](ops[number % ops.len()].clone()));
+                let call = callers[number % callers.len()](ops[number % ops.len()].clone());
+                under_way.insert(tally.calls, call);
+                answered.send(tally.calls).expect("this function has the receiver");
             }
         }
         let before = tally.done_in_time;
-        under_way.retain_mut(|call| {
-            let Some(result) = call() else { return true };
+        for number in due.try_iter() {
+            let Some(call) = under_way.get_mut(&number) else { continue };
+            let waker = Arc::new(Bell { call: number, answered: answered.clone() }).into();
+            let Poll::Ready(result) = call.as_mut().poll(&mut Context::from_waker(&waker)) else {
+                continue;
+            };
+            under_way.remove(&number);
             tally.done_in_time += u64::from(result.is_ok() && is_offering);
             tally.refused += u64::from(result == Err(false));
             tally.unknown += u64::from(result == Err(true));
-            false
-        });
+        }
         if is_offering {
             tally.longest_pause = tally.longest_pause.max(last_success.elapsed());
         }
@@ -249,7 +270,7 @@ fn offer_to_all(cluster: &Cluster, workload: &Workload, rate: f64) -> Tally {
         |_| Client::builder(peers()).timeout(workload.timeout).connect().expect("it runs");
     let clients: Vec<Client<Slow>> = (0..workload.clients).map(connect).collect();
     let caller = |client: Client<Slow>| -> Caller {
-        Box::new(move |op| poll(client.call(op), replicated::client::Error::may_be_done))
+        Box::new(move |op| outcome(client.call(op), replicated::client::Error::may_be_done))
     };
     let callers = || match workload.clients {
         0 => cluster.programs(&[0, 1, 2]),
