@@ -141,7 +141,7 @@ impl<M: Machine> Replica<M> {
     /// [refused](Error::Busy), and never done.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { timeout: Some(timeout.min(builder::MAX_TIMEOUT)), ..self.clone() }
+        Self { timeout: Some(timeout), ..self.clone() }
     }
 
     /// Does an operation, at most once. It has a reply when a majority has it on disk. Until the

@@ -223,20 +223,22 @@ impl Changes {
         self.wait_reasons.get(&server)
     }
 
-    /// Takes a probe. Returns whether this server has applied what is committed, or in a short time
-    /// what was committed at an earlier probe. Under load, its backlog may never be empty.
+    /// Takes a probe. Returns whether this server has lately applied what was committed, or in a
+    /// short time what was committed at an earlier probe. Under load, its backlog may never be
+    /// empty.
     pub(crate) fn applies_in_time(&mut self, applied: Index, commit: Index, now: Instant) -> bool {
         let recent = self.probed.filter(|it| now <= it.at + MAX_BACKLOG);
         let is_fit = applied >= recent.map_or(commit, |it| it.commit.min(commit));
+        let was_fit_at = if is_fit { Some(now) } else { self.probed.and_then(|it| it.was_fit_at) };
         if recent.is_none() || is_fit {
-            self.probed = Some(Probed { commit, at: now, was_fit_at: is_fit.then_some(now) });
+            self.probed = Some(Probed { commit, at: now, was_fit_at });
         }
-        is_fit
+        was_fit_at.is_some_and(|at| now <= at + MAX_BACKLOG)
     }
 
-    /// Returns whether a recent report has said so.
-    pub(crate) fn has_applied_in_time(&self, now: Instant) -> bool {
-        self.probed.and_then(|it| it.was_fit_at).is_some_and(|at| now < at + REPORT_LIFETIME)
+    /// Returns whether a report has said so since this server has started.
+    pub(crate) fn has_been_fit(&self) -> bool {
+        self.probed.is_some_and(|it| it.was_fit_at.is_some())
     }
 
     // ---- transfers of leadership -------------------------------------------------------------

@@ -9,7 +9,7 @@ use crate::dispatch::Cx;
 use crate::log_target::LOG;
 use crate::pace::{Pace, Stopwatch, real_stopwatch};
 use crate::protocol::{CallError, Server};
-use crate::throttle::{Progress, QueueFigures, Queued, Throttle, Ticket, Weight};
+use crate::throttle::{End, Progress, QueueFigures, Queued, Throttle, Ticket, Weight};
 use kvraft::rsm::{Outcome, Seq};
 use kvraft_engine::{Hosted, NoAnswer, SessionId, check_value};
 use labrpc::Instant;
@@ -234,7 +234,8 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
         self.start_queued(clients, server, cx);
         self.start_throttled(clients, server, cx, progress);
         clients.advance_with(server, cx, status, &mut |session, result| {
-            let UnderWay { caller, since, no_answer, .. } = self.take(session, progress);
+            let UnderWay { caller, since, no_answer, .. } =
+                self.take(session, End::Answered, progress);
             self.throttle.heard_at = now;
             let result = result.map_err(|why| match why {
                 NoAnswer::NoMajority => Failure::Local(no_answer),
@@ -349,11 +350,11 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
         self.finished.push((caller, Err(Failure::Local(why))));
     }
 
-    fn take(&mut self, session: usize, progress: Progress) -> UnderWay<C> {
+    fn take(&mut self, session: usize, end: End, progress: Progress) -> UnderWay<C> {
         self.under_way -= 1;
         let call = self.by_session[session].take().expect("this call is under way");
         if let Some(ticket) = &call.ticket {
-            self.throttle.windows.leave(ticket, call.timeout, progress);
+            self.throttle.windows.leave(ticket, end, call.timeout, progress);
         }
         call
     }
@@ -411,7 +412,7 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
                 server.withdraw(session);
                 self.throttle.on_miss();
             } else {
-                self.take(session, progress);
+                self.take(session, End::GivenUp, progress);
                 clients.cancel_call(server, session);
             }
             if let Some(caller) = caller {
@@ -456,6 +457,9 @@ impl<S: Hosted, C: Waiting> Calls<S, C> {
         {
             pace.stop();
             self.is_stopping = false;
+            for call in self.by_session.iter_mut().flatten() {
+                call.deadline = Some(now);
+            }
             self.finished.extend(
                 self.throttle
                     .drain()

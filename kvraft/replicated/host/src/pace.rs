@@ -173,8 +173,8 @@ impl Pace {
 
     fn maybe_save<S: Hosted>(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let replay = self.time_to_replay(server);
-        if replay > MAX_REPLAY && replay > MAX_REPLAY + REPLAY_PER_SAVE * self.time_to_save(server)
-        {
+        // One snapshot could follow the other, and a server that stops would never be idle.
+        if self.is_idle() && replay > MAX_REPLAY + REPLAY_PER_SAVE * self.time_to_save(server) {
             self.save(server, cx);
         }
     }

@@ -17,7 +17,7 @@
 mod windows;
 
 pub use windows::Weight;
-pub(crate) use windows::{Progress, Ticket, Windows};
+pub(crate) use windows::{End, Progress, Ticket, Windows};
 
 use crate::protocol::CallError;
 use labrpc::{Instant, NodeId};

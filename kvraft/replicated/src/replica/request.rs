@@ -1,5 +1,6 @@
 //! What a program asks of its server, and where the answers go.
 
+use super::builder::MAX_TIMEOUT;
 use super::error::Error;
 use super::machine::Machine;
 use super::ops::{Op, Reply};
@@ -106,7 +107,7 @@ impl<M: Machine> Request<M> {
         let (Self::Operation { timeout, .. }
         | Self::Read(Read { timeout, .. })
         | Self::Upgrade(Read { timeout, .. })) = self;
-        *timeout = own;
+        *timeout = own.map(|it| it.min(MAX_TIMEOUT));
     }
 
     /// Answers that the server has ended.

@@ -104,7 +104,7 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
         let has_log = status.term == term && status.last == last;
         let report = self.own_report(cx, last.index);
         // The leader may go by a report from before a restart.
-        let has_applied = !self.host.is_paced() || self.changes.has_applied_in_time(cx.now);
+        let has_applied = !self.host.is_paced() || self.changes.has_been_fit();
         if has_log && has_applied && report.has_state && report.has_room {
             self.raft.stand(&mut cx.nested(&mut self.outbox));
             self.after_raft(cx);

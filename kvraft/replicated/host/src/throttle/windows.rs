@@ -7,6 +7,7 @@
 //! Thousands of fast calls would open them for thousands of slow ones. So the *work* under way is
 //! limited too, by what each kind of call has cost.
 
+use crate::calls::TIMEOUT;
 use labrpc::Instant;
 use raft::Index;
 use std::collections::BTreeMap;
@@ -64,6 +65,35 @@ pub(crate) struct Ticket {
     is_among_equals: bool,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum End {
+    Answered,
+    GivenUp,
+}
+
+/// What has happened while a call was under way.
+#[derive(Clone, Copy)]
+struct Passage {
+    latency: Duration,
+    /// The time in `apply`.
+    applying: Nanos,
+    /// How many were committed.
+    entries: u64,
+}
+
+impl Passage {
+    fn was_apply_idle(self) -> bool {
+        2 * self.applying <= nanos(self.latency)
+    }
+
+    /// The calls of other servers can fill a queue before this one has ever seen it empty.
+    fn was_alone(self, ticket: &Ticket) -> bool {
+        let others = self.entries.saturating_sub(1);
+        let are_few = others < FEW_ENTRIES && others * u64::from(ticket.weight.bytes) <= FEW_BYTES;
+        ticket.calls_used == 1 && are_few && self.was_apply_idle()
+    }
+}
+
 struct Window {
     first: u64,
     size: u64,
@@ -112,6 +142,19 @@ struct Kind {
     worst: Nanos,
     /// The cost if this kind has caused all of its latest delay. Fast calls can't dilute that.
     bound: Nanos,
+}
+
+impl Kind {
+    #[inline]
+    fn measure(&mut self, ticket: &Ticket, passage: Passage, base: Duration) {
+        let cost = passage.applying / passage.entries.max(1);
+        self.latest = Some(cost);
+        if ticket.is_among_equals && passage.entries <= ticket.calls_used + 1 {
+            self.worst = self.worst.max(cost);
+        }
+        let delay = nanos(passage.latency.saturating_sub(base));
+        self.bound = delay.max(passage.applying) / (self.ended - ticket.ended_before);
+    }
 }
 
 pub(crate) struct Windows {
@@ -194,11 +237,10 @@ impl Windows {
         Ticket { weight, work, began, calls_used, bytes_used, ended_before, is_among_equals }
     }
 
-    /// Frees the place of a call that has had its answer, or has waited for one in vain. Answers
-    /// should take well under `timeout`.
+    /// Frees the place of a call. Answers should take well under `timeout`.
     #[inline]
-    pub(crate) fn leave(&mut self, ticket: &Ticket, timeout: Duration, ended: Progress) {
-        let &Ticket { weight, began, calls_used, .. } = ticket;
+    pub(crate) fn leave(&mut self, ticket: &Ticket, end: End, timeout: Duration, ended: Progress) {
+        let &Ticket { weight, began, .. } = ticket;
         let kind = self.kinds.get_mut(&weight.kind).expect("`enter` has added it");
         kind.under_way -= 1;
         kind.ended += 1;
@@ -208,40 +250,42 @@ impl Windows {
         if began.now < self.measures_since {
             return;
         }
-        let latency = ended.now.since(began.now);
-        let applying = nanos(ended.apply_time).saturating_sub(nanos(began.apply_time));
-        let entries = ended.commit.get().saturating_sub(began.commit.get());
-        let cost = applying / entries.max(1);
-        kind.latest = Some(cost);
-        if ticket.is_among_equals && entries <= calls_used + 1 {
-            kind.worst = kind.worst.max(cost);
+        let passage = Passage {
+            latency: ended.now.since(began.now),
+            applying: nanos(ended.apply_time).saturating_sub(nanos(began.apply_time)),
+            entries: ended.commit.get().saturating_sub(began.commit.get()),
+        };
+        if end == End::GivenUp && passage.was_apply_idle() {
+            // The call is lost, or waits in a link. As in TCP, that halves the windows.
+            self.calls.size = self.calls.size.min(ticket.calls_used.div_ceil(2));
+            self.bytes.size = self.bytes.size.min(ticket.bytes_used / 2);
+            return;
         }
-
-        // The calls of other servers can fill a queue before this one has ever seen it empty.
-        let is_apply_idle = 2 * applying <= nanos(latency);
+        let mut base = self.base.map_or(passage.latency, |it| it.min(passage.latency));
         // A link can get longer. The windows then shrink until a call is alone.
-        let others = entries.saturating_sub(1);
-        let are_few = others < FEW_ENTRIES && others * u64::from(weight.bytes) <= FEW_BYTES;
-        let is_alone = calls_used == 1 && are_few && is_apply_idle;
-        let base = self.base.filter(|base| *base < latency && !is_alone).unwrap_or(latency);
-        (self.base, self.latest) = (Some(base), Some((latency, calls_used)));
+        if passage.was_alone(ticket) {
+            base = passage.latency;
+        }
+        (self.base, self.latest) = (Some(base), Some((passage.latency, ticket.calls_used)));
+        kind.measure(ticket, passage, base);
+        self.adapt(ticket, passage, nanos(base), nanos(timeout));
+    }
 
-        let [latency, base, timeout, turn, target] =
-            [latency, base, timeout, self.longest_turn, TARGET_DELAY].map(nanos);
-        kind.bound = (latency - base).max(applying) / (kind.ended - ticket.ended_before);
-        let latency = latency.max(1);
+    #[inline]
+    fn adapt(&mut self, ticket: &Ticket, passage: Passage, base: Nanos, timeout: Nanos) {
+        let (latency, target) = (nanos(passage.latency).max(1), nanos(TARGET_DELAY));
+        let delay = (target + 2 * nanos(self.longest_turn)).min(timeout.saturating_sub(base) / 2);
         let growth = GROWTH * latency;
-        let mut for_calls =
-            growth.min(base + (target + 2 * turn).min(timeout.saturating_sub(base) / 2));
+        let mut for_calls = growth.min(base + delay);
         let mut for_bytes = for_calls;
-        if latency > target && latency <= base + base / 8 && is_apply_idle {
+        if latency > target && latency <= base + base / 8 && passage.was_apply_idle() {
             // A long link has no queue, and each step of growth takes long.
             for_calls = GROWTH * growth;
             // All of the latency may be the time of sending.
             for_bytes = for_bytes.max(growth.min(timeout / WORK_SHARE));
         }
-        self.calls.adapt(1, calls_used, latency, for_calls);
-        self.bytes.adapt(weight.bytes.into(), ticket.bytes_used, latency, for_bytes);
+        self.calls.adapt(1, ticket.calls_used, latency, for_calls);
+        self.bytes.adapt(ticket.weight.bytes.into(), ticket.bytes_used, latency, for_bytes);
     }
 }
 
@@ -250,7 +294,7 @@ impl Windows {
 fn work_of(kind: Option<&Kind>, timeout: Duration) -> Nanos {
     match kind {
         Some(&Kind { latest: Some(latest), worst, .. }) => latest.max(worst),
-        _ => nanos(timeout) / (WORK_SHARE * FIRST_CALLS),
+        _ => nanos(timeout.min(TIMEOUT)) / (WORK_SHARE * FIRST_CALLS),
     }
 }
 

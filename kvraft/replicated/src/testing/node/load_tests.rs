@@ -135,6 +135,12 @@ impl Cluster {
         });
     }
 
+    fn wait(&mut self, time: Duration) {
+        for _ in 0..time.as_millis() / TICK.as_millis() {
+            self.tick();
+        }
+    }
+
     /// Waits for all calls, and begins a new tally.
     fn finish(&mut self) -> Tally {
         while !self.under_way.is_empty() {
@@ -227,7 +233,7 @@ fn a_call_that_cannot_make_it_stays_out_of_the_log() {
     let mut cluster = Cluster::new(MS, 200 * MS, 1 << 40);
     for _ in 0..3 {
         cluster.call(ALL[0], [Work::Fast]);
-        (0..15).for_each(|_| cluster.tick());
+        cluster.wait(15 * TICK);
     }
     cluster.patience = Patience::Timeout(100 * MS);
     cluster.call(ALL[0], vec![Work::Fast; 5]);
@@ -292,7 +298,7 @@ fn one_slow_answer_refuses_no_later_burst() {
     cluster.world.pause(ALL[1]);
     cluster.world.pause(ALL[2]);
     cluster.call(ALL[0], [Work::Fast]);
-    (0..30).for_each(|_| cluster.tick());
+    cluster.wait(30 * TICK);
     cluster.world.resume(ALL[1]);
     cluster.world.resume(ALL[2]);
     cluster.finish();
@@ -317,7 +323,7 @@ fn a_server_that_stops_ends_its_queue_in_time() {
     let mut cluster = Cluster { patience: Patience::Timeout(600 * SECOND), ..Cluster::nearby(MS) };
     cluster.call(ALL[0], vec![Work::Slow; 800]);
     cluster.world.poke(ALL[0], |it, _| it.requests.get_mut().calls.stop());
-    (0..450).for_each(|_| cluster.tick());
+    cluster.wait(SECOND * 9 / 2);
     assert!(cluster.under_way.is_empty() && cluster.tally.done < 100, "{:?}", cluster.tally);
 }
 
@@ -330,34 +336,83 @@ fn a_burst_that_fits_into_the_timeout_is_done_whole_beside_other_calls() {
 }
 
 #[test]
-fn a_server_that_has_restarted_leads_only_without_its_backlog() {
-    for ticks_down in 200..206 {
-        let backlog = backlog_of_a_leader_that_was_down(ticks_down);
-        assert!(backlog < 8, "{backlog} after {ticks_down} ticks");
-    }
+fn a_server_that_stops_ends_the_calls_that_get_no_answer() {
+    let mut cluster = Cluster { patience: Patience::Timeout(600 * SECOND), ..Cluster::nearby(MS) };
+    cluster.world.cut(ALL[2], ALL[0]);
+    cluster.call(ALL[2], [Work::Fast]);
+    cluster.world.poke(ALL[2], |it, _| it.requests.get_mut().calls.stop());
+    cluster.wait(4 * SECOND);
+    assert!(cluster.under_way.is_empty());
 }
 
-fn backlog_of_a_leader_that_was_down(ticks_down: u32) -> u64 {
+#[test]
+fn calls_without_an_answer_open_no_window() {
+    let mut cluster = Cluster { patience: Patience::Leaves(SECOND / 4), ..Cluster::nearby(MS) };
+    cluster.world.clog(ALL[2], ALL[0]);
+    cluster.offer(&FOLLOWER, 500, |_| Work::Slow);
+    cluster.world.unclog(ALL[2], ALL[0]);
+    cluster.wait(30 * SECOND);
+    assert!(cluster.applied() < 100, "{} were sent", cluster.applied());
+}
+
+#[test]
+fn a_call_with_a_long_timeout_leaves_room_for_others() {
+    let mut cluster = Cluster::new(MS, SECOND / 5, 1 << 40);
+    cluster.call(ALL[0], [Work::Fast]);
+    cluster.finish();
+    cluster.patience = Patience::Timeout(600 * SECOND);
+    cluster.call(ALL[0], [Work::Either(false)]);
+    cluster.patience = Patience::Default;
+    cluster.call(ALL[0], [Work::Fast]);
+    cluster.wait(SECOND * 3 / 10);
+    assert_eq!(cluster.tally.done, 2);
+}
+
+#[test]
+fn a_late_request_for_a_transfer_stops_no_writes() {
+    let mut cluster = Cluster::nearby(MS);
+    let lead = |cluster: &mut Cluster| {
+        cluster.world.poke(ALL[0], |it, cx| it.change_members(cx, ChangeRequest::Lead(ALL[2])));
+    };
+    // The first request only makes the leader ask for a report.
+    lead(&mut cluster);
+    cluster.wait(SECOND * 6 / 10);
+    cluster.call(ALL[0], vec![Work::Slow; 20]);
+    cluster.wait(12 * TICK);
+    lead(&mut cluster);
+    cluster.wait(50 * TICK);
+    assert_eq!(cluster.world.node(ALL[2]).unwrap().server.leader(), Some(ALL[2]));
+}
+
+#[test]
+fn a_server_that_has_restarted_leads_only_without_its_backlog() {
     let mut cluster = Cluster::nearby(MS);
     let late = ALL[2];
+    let lead = |cluster: &mut Cluster| {
+        cluster.world.poke(ALL[0], |it, cx| it.change_members(cx, ChangeRequest::Lead(late)));
+        cluster.wait(4 * TICK);
+    };
+    let backlog = |cluster: &Cluster| cluster.world.node(late).unwrap().server.server().backlog();
     cluster.call(ALL[0], [Work::Grow]);
     // The first calls cause a snapshot. The state is too large for another one soon.
-    for (calls, pause) in [(8, 1_000), (50, 0)] {
+    for (calls, pause) in [(8, 10 * SECOND), (50, Duration::ZERO)] {
         for _ in 0..calls {
             cluster.call(ALL[0], [Work::Slow]);
             cluster.finish();
         }
-        (0..pause).for_each(|_| cluster.tick());
+        cluster.wait(pause);
     }
+    cluster.wait(SECOND / 2);
+    // The leader gets a report from the server's earlier life.
+    lead(&mut cluster);
     cluster.world.crash(late, CrashPoint::Now);
-    (0..ticks_down).for_each(|_| cluster.tick());
     cluster.world.restart(late).unwrap();
+    cluster.wait(SECOND / 2);
+    assert!(backlog(&cluster) > 20, "{}", backlog(&cluster));
     for _ in 0..150 {
-        cluster.world.poke(ALL[0], |it, cx| it.change_members(cx, ChangeRequest::Lead(late)));
-        (0..4).for_each(|_| cluster.tick());
-        let server = cluster.world.node(late).unwrap();
-        if server.status().leading_term.is_some() {
-            return server.server.server().backlog();
+        lead(&mut cluster);
+        if cluster.world.node(late).unwrap().server.leader() == Some(late) {
+            return assert!(backlog(&cluster) < 8, "{}", backlog(&cluster));
         }
     }
     panic!("it doesn't lead");
