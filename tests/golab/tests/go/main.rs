@@ -1,0 +1,9 @@
+//! Runs the program on the Go solution in `tests/course`, whose mistakes the variable `MISTAKE`
+//! switches on, and on the Raft in Python.
+
+mod command_line;
+mod common;
+mod layouts;
+mod protocol;
+mod variants;
+mod verdicts;
