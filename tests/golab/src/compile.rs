@@ -1,17 +1,10 @@
-//! Compiles a lab with the user's Go. An overlay replaces files during the build, so that neither
-//! the repository nor Go changes.
+//! Compiles a lab with the driver that connects it to the simulator.
 
 use crate::course::{Course, Lab, files_in};
-use crate::edits::{ADDED, EDITED};
-use crate::syntax::{File, Method, Type, go_files, read_source, write};
-use crate::toolchain::{self, Toolchain, run};
-use serde::Serialize;
-use std::collections::BTreeMap;
+use crate::overlay::Overlay;
+use crate::syntax::{File, Method, Type, go_files, read_source};
 use std::fmt::Write;
-use std::fs;
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// The package of the program, which exists only in the overlay.
 const DRIVER: &str = "golab_driver";
@@ -36,86 +29,16 @@ fn files_of(lab: Lab) -> Files {
     }
 }
 
-/// The argument of `go build -overlay`.
-#[derive(Serialize)]
-struct Overlay {
-    #[serde(skip)]
-    folder: PathBuf,
-    #[serde(skip)]
-    copies: usize,
-    /// The file that replaces each file. An empty path removes it.
-    #[serde(rename = "Replace")]
-    replacements: BTreeMap<PathBuf, PathBuf>,
-}
-
-impl Overlay {
-    fn put(&mut self, file: PathBuf, source: &str) -> Result<(), String> {
-        self.copies += 1;
-        let copy = self.folder.join(format!("golab{}.go", self.copies));
-        write(&copy, source)?;
-        self.replacements.insert(file, copy);
-        Ok(())
-    }
-
-    fn remove(&mut self, file: PathBuf) {
-        self.replacements.insert(file, PathBuf::new());
-    }
-
-    /// Names the replaced files in a message of Go, which names their copies. A `//line` comment
-    /// would do that too, but Go 1.24 then ignores the file's version of the language.
-    fn with_original_names(&self, message: &str, sources: &Path) -> String {
-        let mut parts = Vec::new();
-        for part in message.split_inclusive('\n').flat_map(|line| line.split_inclusive(" at ")) {
-            let (place, rest) = part.split_once(':').unwrap_or_default();
-            let is_copy =
-                |copy: &Path| copy.file_name().is_some_and(|it| Path::new(place).ends_with(it));
-            parts.push(match self.replacements.iter().find(|(_, copy)| is_copy(copy)) {
-                Some((file, _)) => {
-                    format!("{}:{rest}", file.strip_prefix(sources).unwrap_or(file).display())
-                }
-                None => part.to_string(),
-            });
-        }
-        parts.concat()
-    }
-}
-
 /// Compiles the program of a lab in the folder `scratch`, and returns its path.
 pub(crate) fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathBuf, String> {
     let package = course.package(lab);
-    let folder = scratch.join(package);
-    fs::create_dir_all(&folder)
-        .map_err(|it| format!("cannot create {}: {it}", folder.display()))?;
-    let (program, list) = (folder.join(package), folder.join("overlay.json"));
-    let mut overlay = Overlay { folder, copies: 0, replacements: BTreeMap::new() };
-    change_go(course, &mut overlay)?;
+    let mut overlay = Overlay::new(course, scratch)?;
     change_solution(course, lab, &mut overlay)?;
     change_labrpc(course, &mut overlay)?;
     change_persister(course, &mut overlay)?;
     add_driver(course, lab, &mut overlay)?;
-    let json = serde_json::to_string(&overlay);
-    write(&list, &json.map_err(|it| format!("Go can't compile in this folder: {it}"))?)?;
-
-    if std::io::stderr().is_terminal() {
-        let year = course.year;
-        eprintln!("Compiling {package}, in the layout of {year}; the first time can take a minute");
-    }
-    let mut build = go(course);
-    build.args([
-        "build",
-        "-tags=faketime",
-        "-trimpath=false",
-        "-race=false",
-        "-buildvcs=false",
-        "-ldflags=-s -w",
-    ]);
-    build.arg("-overlay").arg(list).arg("-o").arg(&program).arg(format!("./{DRIVER}"));
-    let output = run(&mut build)?;
-    if output.status.success() {
-        return Ok(program);
-    }
-    let message = String::from_utf8_lossy(&output.stderr);
-    Err(explain(package, &overlay.with_original_names(message.trim_end(), &course.sources)))
+    let built = overlay.build(package, &["build", "-race=false"], DRIVER)?;
+    built.map_err(|message| explain(package, &message))
 }
 
 /// Adds the cause to Go's message about a failed build.
@@ -138,36 +61,6 @@ fn explain(package: &str, message: &str) -> String {
     format!("{package} doesn't compile:\n{message}{hint}")
 }
 
-fn go(course: &Course) -> Command {
-    let mut go = toolchain::go(&course.sources);
-    if !course.sources.ancestors().any(|it| it.join("go.mod").is_file()) {
-        go.env("GO111MODULE", "off");
-        if course.import_prefix.is_empty() {
-            go.env("GOPATH", course.sources.parent().unwrap_or(&course.sources));
-        }
-    }
-    go
-}
-
-fn change_go(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
-    let go = Toolchain::find(&course.sources)?;
-    let sources = go.root.join("src");
-    for (file, edits) in EDITED {
-        let mut source = read_source(&sources.join(file))
-            .map_err(|it| go.unsupported(&format!("is unknown to golab ({it})")))?;
-        for edit in edits {
-            source = edit.apply(&source).map_err(|text| {
-                go.unsupported(&format!("is unknown to golab (it looks for {text:?} in {file})"))
-            })?;
-        }
-        overlay.put(sources.join(file), &source)?;
-    }
-    for (file, source) in ADDED {
-        overlay.put(sources.join(file), source)?;
-    }
-    Ok(())
-}
-
 fn restore(file: &Path, what: &str) -> String {
     format!("{} has no {what}; restore the course's version of this file", file.display())
 }
@@ -182,7 +75,7 @@ fn provided<'a>(course: &'a Course, name: &str) -> Result<(PathBuf, &'a File), S
     }
 }
 
-fn change_labrpc(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
+fn change_labrpc(course: &Course, overlay: &mut Overlay<'_>) -> Result<(), String> {
     let (path, file) = provided(course, "labrpc/labrpc.go")?;
     let call = file.methods.iter().find(|it| it.receiver == "ClientEnd" && it.name == "Call");
     let call = call.ok_or_else(|| restore(&path, "method ClientEnd.Call"))?;
@@ -192,7 +85,7 @@ fn change_labrpc(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
     overlay.put(course.sources.join("labrpc/golab.go"), include_str!("../go/added/labrpc.go"))
 }
 
-fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String> {
+fn change_persister(course: &Course, overlay: &mut Overlay<'_>) -> Result<(), String> {
     let folder = course.sources.join(course.persister_package());
     let (path, file) = provided(course, &format!("{}/persister.go", course.persister_package()))?;
     // An unexported method that this file calls may do only half of a `Save`.
@@ -224,7 +117,7 @@ fn change_persister(course: &Course, overlay: &mut Overlay) -> Result<(), String
 }
 
 /// Makes up for the one process in which the course runs all servers and clerks.
-fn change_solution(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {
+fn change_solution(course: &Course, lab: Lab, overlay: &mut Overlay<'_>) -> Result<(), String> {
     let controller = course.package(Lab::Controller);
     for (path, file) in course.files.iter().filter(|(_, it)| it.error.is_none()) {
         let folder = path.parent().unwrap_or(path);
@@ -261,7 +154,7 @@ fn early_types(file: &File, package: &[&File]) -> String {
     code
 }
 
-fn add_driver(course: &Course, lab: Lab, overlay: &mut Overlay) -> Result<(), String> {
+fn add_driver(course: &Course, lab: Lab, overlay: &mut Overlay<'_>) -> Result<(), String> {
     let api = if course.year >= 2025 { "raftapi" } else { "raft" };
     for (name, source) in COMMON_FILES.iter().chain(files_of(lab)) {
         let source = source

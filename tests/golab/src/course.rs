@@ -1,8 +1,57 @@
 //! Recognises a course repository: its year, its packages, and which labs are written.
 
-use crate::syntax::{self, File, go_files, read_source};
+use crate::syntax::{self, File, go_files};
+use crate::toolchain::Toolchain;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+
+/// What the paths of the tester's files begin with, in any year. Its other files are the tests.
+pub(crate) const TESTER: &[&str] = &[
+    "labgob/",
+    "labrpc/",
+    "main/",
+    // Until 2024.
+    "kvraft/config.go",
+    "kvsrv/config.go",
+    "models/",
+    "porcupine/",
+    "raft/config.go",
+    "raft/persister.go",
+    "shardctrler/config.go",
+    "shardkv/config.go",
+    "shardmaster/config.go",
+    // Since 2025.
+    "kvraft1/rsm/proxy.go",
+    "kvraft1/rsm/server.go",
+    "kvraft1/rsm/test.go",
+    "kvraft1/test.go",
+    "kvsrv1/test.go",
+    "kvtest1/",
+    "models1/",
+    "raft1/proxy.go",
+    "raft1/server.go",
+    "raft1/test.go",
+    "raftapi/",
+    "shardkv1/shardcfg/",
+    "shardkv1/test.go",
+    "tester1/",
+];
+
+pub(crate) fn is_test(path: &Path) -> bool {
+    path.as_os_str().as_encoded_bytes().ends_with(b"_test.go")
+}
+
+pub(crate) fn is_tester(path: &Path) -> bool {
+    is_test(path) || TESTER.iter().any(|it| path.starts_with(it))
+}
+
+/// What a user can choose, where golab would go by the repository.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Choices {
+    pub year: Option<u16>,
+    /// Another repository, whose tests and tester replace those of this one.
+    pub tests: Option<PathBuf>,
+}
 
 /// A part of the course with a program of its own, so that an error in one doesn't stop the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,18 +88,17 @@ pub(crate) struct Course {
     pub has_conditional_install: bool,
     /// The files of all packages, without tests, by their paths in `sources`.
     pub files: BTreeMap<PathBuf, File>,
+    pub tests: BTreeMap<PathBuf, File>,
 }
 
 impl Course {
     /// Looks for the packages in a folder, in its `src`, and in the folders above it.
-    pub(crate) fn find(folder: &Path, scratch: &Path) -> Result<Self, String> {
-        let has_raft = |it: &PathBuf| {
-            ["raft", "raft1"].iter().any(|raft| it.join(raft).join("raft.go").is_file())
-        };
+    pub(crate) fn find(folder: &Path, scratch: &Path, choices: &Choices) -> Result<Self, String> {
         let mut candidates = folder.ancestors().flat_map(|it| [it.to_path_buf(), it.join("src")]);
+        let has_raft = |it: &PathBuf| has_package(it, "raft") || has_package(it, "raft1");
         let Some(sources) = candidates.find(has_raft) else {
             return Err(format!(
-                "{} has neither src/raft/raft.go nor src/raft1/raft.go; start golab in the folder \
+                "{} has no Go files in src/raft or src/raft1; start golab in the folder \
                  of your 6.824 or 6.5840 repository",
                 folder.display()
             ));
@@ -63,10 +111,21 @@ impl Course {
                 return Err(unknown(&format!("has no package {package}")));
             }
         }
-        let files = syntax::parse(&sources, scratch)?;
+        Toolchain::find(&sources)?;
+        let mut texts = syntax::read_all(&sources);
+        if let Some(tests) = &choices.tests {
+            texts.retain(|path, _| !is_test(path));
+            texts.extend(tester_in(tests)?);
+        }
+        let all = syntax::parse(texts, scratch)?;
+        let year = choices.year.unwrap_or_else(|| year_of(&sources, &all));
+        let (tests, files): (_, BTreeMap<_, _>) = all.into_iter().partition(|it| is_test(&it.0));
+        let package = if year < 2025 { "raft" } else { "raft1" };
+        if !has_package(&sources, package) {
+            return Err(format!("{} has no package {package}, as in {year}", sources.display()));
+        }
         let config = files.get(Path::new("raft/config.go"));
-        let year = year_of(&sources, config);
-        let raft = files_in(&files, if year < 2025 { "raft" } else { "raft1" });
+        let raft = files_in(&files, package);
         let mut imports = raft.iter().flat_map(|it| &it.imports);
         let Some(import_prefix) = imports.find_map(|it| it.strip_suffix("labrpc")) else {
             let error = raft.iter().find_map(|it| it.error.clone());
@@ -79,7 +138,7 @@ impl Course {
             // Without the tests, only the solution can tell.
             None => year < 2025 && raft.into_iter().any(has_name),
         };
-        Ok(Self { sources, year, import_prefix, has_conditional_install, files })
+        Ok(Self { sources, year, import_prefix, has_conditional_install, files, tests })
     }
 
     /// Returns the folder of a lab's package.
@@ -138,18 +197,36 @@ impl Course {
 
 /// Returns the files of the package in a folder.
 pub(crate) fn files_in(files: &BTreeMap<PathBuf, File>, folder: impl AsRef<Path>) -> Vec<&File> {
-    files.iter().filter(|(path, _)| path.starts_with(&folder)).map(|(_, file)| file).collect()
+    let is_inside = |path: &Path| path.parent() == Some(folder.as_ref());
+    files.iter().filter(|(path, _)| is_inside(path)).map(|(_, file)| file).collect()
 }
 
-/// `config` is the Raft tests' `config.go`.
-fn year_of(sources: &Path, config: Option<&File>) -> u16 {
+fn has_package(sources: &Path, package: &str) -> bool {
+    !go_files(&sources.join(package)).is_empty()
+}
+
+/// Reads the tests and the tester of a repository, or of its `src`.
+fn tester_in(folder: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
+    let sources = if folder.join("src").is_dir() { folder.join("src") } else { folder.into() };
+    let mut texts = syntax::read_all(&sources);
+    texts.retain(|path, _| is_tester(path));
+    if !texts.keys().any(|it| is_test(it)) {
+        return Err(format!(
+            "{} has no tests, such as src/raft/test_test.go; name a repository of the course",
+            folder.display()
+        ));
+    }
+    Ok(texts)
+}
+
+fn year_of(sources: &Path, files: &BTreeMap<PathBuf, File>) -> u16 {
+    let config = files.get(Path::new("raft/config.go"));
     let config_has = |name: &str| config.is_some_and(|it| it.names.contains(name));
-    let has_new_name =
-        |file: &PathBuf| read_source(file).is_ok_and(|it| it.contains("TestInitialElection3A"));
-    let is_lab_3 = go_files(&sources.join("raft")).iter().any(has_new_name);
-    if sources.join("raft1/raft.go").is_file() {
-        2025
-    } else if is_lab_3 {
+    if has_package(sources, "raft1") {
+        let has_daemons =
+            files_in(files, "tester1").iter().any(|it| it.names.contains("InitDaemon"));
+        if has_daemons { 2026 } else { 2025 }
+    } else if files_in(files, "raft").iter().any(|it| it.names.contains("TestInitialElection3A")) {
         2024
     } else if config.is_some_and(|it| it.calls.contains("CondInstallSnapshot")) {
         if config_has("ingestSnap") { 2022 } else { 2021 }

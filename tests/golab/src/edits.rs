@@ -12,24 +12,30 @@ pub(crate) enum Edit {
     /// Adds the second text after the first, on the same line.
     Append(&'static str, &'static str),
     Replace(&'static str, &'static str),
+    /// Is for a text that occurs at least once.
+    ReplaceAll(&'static str, &'static str),
 }
 
-use Edit::{Append, Replace};
+use Edit::{Append, Replace, ReplaceAll};
 
 const POINT: &str = " GolabPoint(sys.GetCallerPC());";
+const SKIP: &str = " if true { return };";
+const HOLDERS: &str = " golab *golabHolders;";
 
 /// The files that are added, by their paths in Go's sources.
-pub(crate) const ADDED: [(&str, &str); 5] = [
+pub(crate) const ADDED: [(&str, &str); 7] = [
     // Files start in the order of their names, and `rand.go` sets the reader that this replaces.
     ("crypto/rand/with_golab.go", include_str!("../go/added/rand.go")),
     ("syscall/golab_linux.go", include_str!("../go/added/syscall.go")),
-    ("runtime/golab.go", include_str!("../go/added/runtime.go")),
+    ("runtime/golab.go", include_str!("../go/added/scheduler.go")),
+    ("runtime/golab_causes.go", include_str!("../go/added/causes.go")),
+    ("runtime/golab_tests.go", include_str!("../go/added/tests.go")),
     ("sync/golab.go", include_str!("../go/added/sync.go")),
     ("time/golab.go", include_str!("../go/added/time.go")),
 ];
 
 /// The files that are changed. No edit adds a line, so stacks have the right line numbers.
-pub(crate) const EDITED: [(&str, &[Edit]); 10] = [
+pub(crate) const EDITED: &[(&str, &[Edit])] = &[
     (
         "runtime/proc.go",
         &[
@@ -38,9 +44,24 @@ pub(crate) const EDITED: [(&str, &[Edit]); 10] = [
             Append("func runqput(pp *p, gp *g, next bool) {", " if golabEnqueue(gp) { return };"),
             Replace(
                 "// Poll network.\n",
-                "if gp := golabNext(); gp != nil { return gp, false, false }\n",
+                "if gp, again := golabNext(); gp != nil { return gp, false, false } \
+                 else if again { goto top }\n",
             ),
             Append("func Gosched() {", " if golabGosched(sys.GetCallerPC()) { return };"),
+            Append("newg.parentGoid = callergp.goid", "; golabInherit(newg, callergp)"),
+        ],
+    ),
+    // The assembly code knows the offsets only of the first fields.
+    ("runtime/runtime2.go", &[Append("// argument during coroutine transfers\n", "golab golabG;")]),
+    ("runtime/traceback.go", &[Append("func printcreatedby(gp *g) {", " golabDescribe(gp);")]),
+    ("runtime/time.go", &[Replace("//go:linkname timeSleep time.Sleep", "")]),
+    ("runtime/mgc.go", &[Append("func GC() {", " golabBeginGC(); defer golabEndGC();")]),
+    (
+        "runtime/debug.go",
+        &[
+            Append("func GOMAXPROCS(n int) int {", " n = 0;"),
+            // The course's tests warn of a single one.
+            Append("func NumCPU() int {", " if golab.isOn { return 4 };"),
         ],
     ),
     (
@@ -77,11 +98,18 @@ pub(crate) const EDITED: [(&str, &[Edit]); 10] = [
         "runtime/time_fake.go",
         &[Append("n int32) int32 {", " if fd == 1 || fd == 2 { return golabWrite(p, n) };")],
     ),
-    // Solutions seed generators with it. In the course, all servers have the same one.
-    ("os/exec.go", &[Replace("return syscall.Getpid()", "return 4242")]),
+    // Solutions seed generators with it. No real process has this one, so none gets their signals.
+    ("os/exec.go", &[Replace("return syscall.Getpid()", "return 42424242")]),
+    ("os/proc.go", &[Append("func Exit(code int) {", " runtime.GolabEnd(code != 0);")]),
+    // It would start a thread.
+    ("os/signal/signal.go", &[Append("func Notify(c chan<- os.Signal, sig ...os.Signal) {", SKIP)]),
+    ("testing/testing.go", &[Append("func (c *common) Fail() {", " runtime.GolabEnd(true);")]),
+    // What is in a pool must not depend on the garbage collector.
+    ("sync/pool.go", &[Append("func poolCleanup() {", SKIP)]),
     (
         "sync/mutex.go",
         &[
+            Append("type Mutex struct {", HOLDERS),
             Replace("func (m *Mutex) Lock()", "func (m *Mutex) golabLock()"),
             Replace("func (m *Mutex) TryLock()", "func (m *Mutex) golabTryLock()"),
             Replace("func (m *Mutex) Unlock()", "func (m *Mutex) golabUnlock()"),
@@ -90,11 +118,20 @@ pub(crate) const EDITED: [(&str, &[Edit]); 10] = [
     (
         "sync/rwmutex.go",
         &[
+            Append("type RWMutex struct {", HOLDERS),
+            Replace("func (rw *RWMutex) Unlock()", "func (rw *RWMutex) golabUnlock()"),
             Replace("func (rw *RWMutex) Lock()", "func (rw *RWMutex) golabLock()"),
             Replace("func (rw *RWMutex) RLock()", "func (rw *RWMutex) golabRLock()"),
             Replace("func (rw *RWMutex) TryLock()", "func (rw *RWMutex) golabTryLock()"),
             Replace("func (rw *RWMutex) TryRLock()", "func (rw *RWMutex) golabTryRLock()"),
             Replace("func (rw *RWMutex) RUnlock()", "func (rw *RWMutex) golabRUnlock()"),
+        ],
+    ),
+    (
+        "time/sleep.go",
+        &[
+            Append("func when(d Duration) int64 {", " d = golabInexact(d);"),
+            Append("func AfterFunc(d Duration, f func()) *Timer {", " f = golabInThisProcess(f);"),
         ],
     ),
     (
@@ -108,12 +145,14 @@ pub(crate) const EDITED: [(&str, &[Edit]); 10] = [
 ];
 
 impl Edit {
-    /// Returns the changed source, or else the text that doesn't occur exactly once.
+    /// Returns the changed source, or else the text that doesn't occur as it should.
     pub(crate) fn apply(self, source: &str) -> Result<String, &'static str> {
-        let (old, new) = match self {
-            Append(old, added) => (old, format!("{old}{added}")),
-            Replace(old, new) => (old, new.to_string()),
+        let (old, new, most) = match self {
+            Append(old, added) => (old, format!("{old}{added}"), 1),
+            Replace(old, new) => (old, new.to_string(), 1),
+            ReplaceAll(old, new) => (old, new.to_string(), usize::MAX),
         };
-        if source.matches(old).count() == 1 { Ok(source.replace(old, &new)) } else { Err(old) }
+        let count = source.matches(old).count();
+        if (1..=most).contains(&count) { Ok(source.replace(old, &new)) } else { Err(old) }
     }
 }

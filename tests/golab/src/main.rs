@@ -7,7 +7,8 @@
 //! |---|---|
 //! | `program`, `cases` | the command line, and the scenarios that are fair to the course's rules |
 //! | `course`, `syntax` | recognise the repository, and parse its code |
-//! | `compile`, `edits`, `toolchain`, `solution` | compile the solution with the files in `go` |
+//! | `overlay`, `edits`, `toolchain`, `folders` | compile and run Go with the files in `go` |
+//! | `compile`, `solution` | the programs of the nodes |
 //! | `raft_server`, `services`, `admin` | the roles of nodes, as the scenarios see them |
 //! | `remote`, `child`, `record`, `message`, `disk` | a node in another process, and the protocol |
 //! | `run`, `commands`, `configs`, `affinity` | what the nodes of a run share |
@@ -27,8 +28,10 @@ mod configs;
 mod course;
 mod disk;
 mod edits;
+mod folders;
 mod gob;
 mod message;
+mod overlay;
 mod program;
 mod raft_server;
 mod record;

@@ -1,7 +1,7 @@
 //! The command line: finds the solution, and hands its scenarios to the commands of `lab`.
 
 use crate::cases::cases;
-use crate::course::{Course, Lab};
+use crate::course::{Choices, Course, Lab};
 use crate::solution::{Solution, Source};
 use lab::cli::{BAD_USE, Console, main_with};
 use scenarios::catalogue::Case;
@@ -48,7 +48,7 @@ fn run(mut words: Vec<OsString>, console: &mut Console<'_>) -> Result<u8, String
         Source::Command(shlex::split(&command).ok_or_else(invalid)?)
     } else {
         let folder = env::current_dir().map_err(|it| format!("cannot read this folder: {it}"))?;
-        match Course::find(&folder, scratch.path()) {
+        match Course::find(&folder, scratch.path(), &Choices::default()) {
             Ok(course) => Source::Go(course),
             Err(_) if wants_help => Source::Command(Vec::new()),
             Err(why) => return Err(why),

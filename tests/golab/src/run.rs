@@ -4,6 +4,7 @@
 use crate::child::Child;
 use crate::commands::Commands;
 use crate::configs::Configs;
+use crate::folders::WorkingFolder;
 use crate::message::Message;
 use crate::record::Record;
 use crate::solution::{Program, Schedule};
@@ -19,13 +20,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::rc::Rc;
 use std::time::Duration;
-use tempfile::TempDir;
 
 /// The settings of one scenario with one seed, and what its runs have cost.
 pub(crate) struct Trial {
     pub program: &'static Program,
     /// The working folder of all processes.
-    pub scratch: TempDir,
+    pub scratch: WorkingFolder,
     pub schedule: Schedule,
     pub dead_link_delay: Duration,
     /// Whether messages take a fraction of a millisecond, instead of several.

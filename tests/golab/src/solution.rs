@@ -3,14 +3,13 @@
 use crate::child::Child;
 use crate::compile::compile;
 use crate::course::{Course, Lab};
+use crate::folders::WorkingFolder;
 use crate::record::Record;
 use crate::remote::EPOCH;
 use std::env;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{self, Command};
 use std::sync::OnceLock;
-use tempfile::TempDir;
 
 /// Keeps the size of new stacks fixed, and turns off preemption. `math/rand` gets the process's
 /// seed and ignores `rand.Seed`, because the course's servers share one generator, and so draw
@@ -109,13 +108,7 @@ impl Program {
         let mut command = Command::new(&self.path);
         command.args(&self.arguments).current_dir(folder);
         if self.is_go() {
-            command.env("GOLAB_SEED", seed.to_string()).env("GOLAB_TIME", time.to_string());
-            command.env("GOLAB_PARENT", process::id().to_string());
-            command.env("GOLAB_PARK_ONE_IN", schedule.park_one_in.to_string());
-            command.env("GOLAB_MAY_STALL", u8::from(schedule.may_stall).to_string());
-            command.env("GOLAB_SOURCES", self.sources()).env("GODEBUG", GODEBUG);
-            command.env("GOMAXPROCS", "1").env("GOGC", "off").env("GOMEMLIMIT", "off");
-            command.env("GOTRACEBACK", "single").env("TZ", "UTC");
+            set_variables(&mut command, self.sources(), seed, time, schedule);
         }
         Child::start(command, self.sources())
             .map_err(|it| format!("cannot start {}: {it}", self.path.display()))
@@ -150,17 +143,29 @@ impl Program {
         Ok(counted.contains(&"field"))
     }
 
-    /// Creates a working folder in `parent`. It has the folders of the lab's package, without their
-    /// files, because `go test` would run there and a solution may log into one.
-    pub(crate) fn working_folder(&self, lab: Lab, parent: &Path) -> Result<TempDir, String> {
-        let folder = tempfile::tempdir_in(parent);
-        let folder = folder.map_err(|it| format!("cannot create a temporary folder: {it}"))?;
-        if let Some(course) = &self.course {
-            let entries = fs::read_dir(course.sources.join(course.package(lab)));
-            for entry in entries.into_iter().flatten().flatten().filter(|it| it.path().is_dir()) {
-                let _ = fs::create_dir(folder.path().join(entry.file_name()));
-            }
+    /// Creates a working folder in `parent`.
+    pub(crate) fn working_folder(&self, lab: Lab, parent: &Path) -> Result<WorkingFolder, String> {
+        match &self.course {
+            Some(course) => WorkingFolder::like(&course.sources, course.package(lab), parent),
+            None => WorkingFolder::empty(parent),
         }
-        Ok(folder)
     }
+}
+
+/// Tells the runtime of a Go program what `go/added/scheduler.go` reads.
+pub(crate) fn set_variables(
+    command: &mut Command,
+    sources: &Path,
+    seed: u64,
+    time: u64,
+    schedule: Schedule,
+) {
+    command.env("GOLAB_SEED", seed.to_string()).env("GOLAB_TIME", time.to_string());
+    command.env("GOLAB_PARENT", process::id().to_string());
+    command.env("GOLAB_PARK_ONE_IN", schedule.park_one_in.to_string());
+    command.env("GOLAB_LONGEST_PARK", "25000000").env("GOLAB_MAX_PARKS", u64::MAX.to_string());
+    command.env("GOLAB_MAY_STALL", u8::from(schedule.may_stall).to_string());
+    command.env("GOLAB_SOURCES", sources).env("GOLAB_TESTER", "labgob/\ngolab_driver/");
+    command.env("GOMAXPROCS", "1").env("GOGC", "off").env("GOMEMLIMIT", "off");
+    command.env("GODEBUG", GODEBUG).env("GOTRACEBACK", "single").env("TZ", "UTC");
 }

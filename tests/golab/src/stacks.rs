@@ -1,7 +1,8 @@
 //! Reads the stacks that Go prints, and keeps the calls in the folder `sources`. Addresses and the
 //! numbers of goroutines are left out, so that a replay prints the same.
 
-use std::collections::BTreeMap;
+use crate::course::is_tester;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 const MAX_CALLS: usize = 12;
@@ -9,11 +10,57 @@ const MAX_CALLS: usize = 12;
 /// How many kinds of waiting goroutines are shown for a node.
 const MAX_PLACES: usize = 8;
 
+/// The functions that make a server or a clerk, in any year.
+const MAKERS: [&str; 7] = [
+    "Make",
+    "MakeClerk",
+    "MakeRSM",
+    "MakeShardCtrler",
+    "StartKVServer",
+    "StartServer",
+    "StartServerShardGrp",
+];
+
+#[derive(Default)]
 struct Goroutine {
+    number: String,
     /// Such as `running` or `chan send`.
     state: String,
     /// Such as `raft/raft.go:120: (*Raft).Start`, the innermost first.
     calls: Vec<String>,
+    is_killed: bool,
+    /// Who holds the lock for which it waits.
+    holders: Vec<Holder>,
+}
+
+struct Holder {
+    goroutine: String,
+    /// The calls that have taken the lock.
+    place: String,
+}
+
+impl Goroutine {
+    /// Returns its calls without those of the tester.
+    fn own_calls(&self) -> Vec<&str> {
+        let is_own =
+            |call: &&str| !is_tester(Path::new(call.split(':').next().unwrap_or_default()));
+        self.calls.iter().map(String::as_str).filter(is_own).collect()
+    }
+
+    fn is_blocked(&self) -> bool {
+        !["running", "runnable", "parked"].contains(&self.state.as_str())
+    }
+
+    /// Reads what `go/added/causes.go` has added to the stack.
+    fn add_note(&mut self, note: &str) {
+        let lock = note.strip_prefix("waits for goroutine ").and_then(|it| it.split_once(" at "));
+        if let Some((goroutine, place)) = lock {
+            self.holders.push(Holder { goroutine: goroutine.into(), place: place.into() });
+        } else if note == "parked" {
+            self.state = note.into();
+        }
+        self.is_killed |= note == "killed";
+    }
 }
 
 /// Returns the state in the first line of a stack, such as `goroutine 7 [chan send, 2 minutes]:`.
@@ -33,10 +80,13 @@ fn goroutines(printed: &str, sources: &Path) -> Vec<Goroutine> {
     let mut function = "";
     for line in printed.lines() {
         if let Some(state) = state_in(line) {
-            let state = state.to_string();
-            all.push(Goroutine { state, calls: Vec::new() });
+            let number = line.split(' ').nth(1).unwrap_or_default().to_string();
+            all.push(Goroutine { number, state: state.to_string(), ..Goroutine::default() });
+        } else if let (Some(note), Some(goroutine)) = (line.strip_prefix("golab: "), all.last_mut())
+        {
+            goroutine.add_note(note);
         } else if let (Some(place), Some(goroutine)) = (line.strip_prefix('\t'), all.last_mut()) {
-            if place.contains("/labrpc/golab.go") {
+            if function.contains("labrpc.(*ClientEnd).Call(") {
                 goroutine.state = "in Call".to_string();
             } else {
                 goroutine.calls.extend(call(function, place, sources));
@@ -52,7 +102,8 @@ fn goroutines(printed: &str, sources: &Path) -> Vec<Goroutine> {
 fn call(function: &str, place: &str, sources: &Path) -> Option<String> {
     let place = Path::new(place.split(" +0x").next()?.split(" fp=").next()?);
     let place = place.strip_prefix(sources).ok()?;
-    if place.starts_with("golab_driver") || function.starts_with("created by ") {
+    let is_added = place.iter().any(|it| it.as_encoded_bytes().starts_with(b"golab"));
+    if is_added || function.starts_with("created by ") {
         return None;
     }
     let (path, _arguments) = function.rsplit_once('(')?;
@@ -60,8 +111,8 @@ fn call(function: &str, place: &str, sources: &Path) -> Option<String> {
     Some(format!("{}: {name}", place.display()))
 }
 
-fn indented(calls: &[String]) -> String {
-    calls.iter().take(MAX_CALLS).flat_map(|call| ["\n  ", call]).collect()
+fn indented(calls: &[impl AsRef<str>]) -> String {
+    calls.iter().take(MAX_CALLS).flat_map(|call| ["\n  ", call.as_ref()]).collect()
 }
 
 /// Returns the message and the calls of a panic or a fatal error, if there was one.
@@ -69,7 +120,7 @@ pub(crate) fn panic(printed: &str, sources: &Path) -> Option<String> {
     let before = Some(before_stacks(printed)).filter(|it| it.len() < printed.len())?;
     let start =
         ["panic: ", "fatal error: "].iter().find_map(|it| Some(before.rfind(it)? + it.len()))?;
-    let message = printed[start..].lines().next()?;
+    let message = printed[start..].lines().next()?.split(" [recovered").next()?;
     let all = goroutines(&printed[start..], sources);
     let calls = all.iter().map(|it| &it.calls[..]).find(|it| !it.is_empty()).unwrap_or_default();
     Some(format!("{message:.500}{}", indented(calls)))
@@ -86,11 +137,65 @@ pub(crate) fn running(printed: &str, sources: &Path) -> String {
     indented(calls)
 }
 
-/// Returns a line for each place at which goroutines wait. Those that hint at a deadlock are first.
+/// Returns the calls of the goroutine that is in a function of this name.
+pub(crate) fn calls_in(function: &str, printed: &str, sources: &Path) -> String {
+    let end = format!(": {function}");
+    let all = goroutines(printed, sources);
+    let found = all.iter().find(|it| it.calls.iter().any(|call| call.ends_with(&end)));
+    found.map(|it| indented(&it.calls)).unwrap_or_default()
+}
+
+/// Says which function that makes a server or a clerk is blocked, and where.
+pub(crate) fn unreturned(printed: &str, sources: &Path) -> Option<String> {
+    for goroutine in goroutines(printed, sources) {
+        let calls = goroutine.own_calls();
+        let mut names = calls.iter().filter_map(|it| Some(it.split_once(": ")?.1));
+        if let Some(name) = names.find(|it| MAKERS.contains(it))
+            && goroutine.is_blocked()
+            && !goroutine.is_killed
+        {
+            let state = &goroutine.state;
+            return Some(format!(
+                "`{name}` hasn't returned. It waits [{state}] at{}",
+                indented(&calls)
+            ));
+        }
+    }
+    None
+}
+
+/// Returns a sentence for each lock for which a goroutine waits, unless its holder can go on.
+pub(crate) fn stuck_locks(printed: &str, sources: &Path) -> Vec<String> {
+    let all = goroutines(printed, sources);
+    let by_number: BTreeMap<&str, &Goroutine> = all.iter().map(|it| (&*it.number, it)).collect();
+    let mut sentences = BTreeSet::new();
+    for Holder { goroutine, place } in
+        all.iter().filter(|it| !it.is_killed).flat_map(|it| &it.holders)
+    {
+        let fate = match by_number.get(goroutine.as_str()) {
+            None => "has ended without unlocking it".to_string(),
+            Some(holder) if holder.is_killed => {
+                "was killed. In golab, the servers share their global variables".to_string()
+            }
+            Some(holder) if holder.is_blocked() => {
+                let is_own = holder.holders.iter().any(|it| it.goroutine == *goroutine);
+                let what = if is_own { " for the same lock" } else { "" };
+                format!("now waits{what} [{}] at{}", holder.state, indented(&holder.own_calls()))
+            }
+            Some(_) => continue,
+        };
+        sentences.insert(format!("a lock was taken at {place}, by a goroutine that {fate}"));
+    }
+    sentences.into_iter().take(MAX_PLACES / 2).collect()
+}
+
+/// Returns a line for each place at which goroutines wait, and then the [locks](stuck_locks). The
+/// places that hint at a deadlock are first.
 pub(crate) fn waiting(printed: &str, sources: &Path) -> Vec<String> {
     let mut places: BTreeMap<(bool, String), usize> = BTreeMap::new();
-    for Goroutine { state, calls } in goroutines(printed, sources) {
-        if let Some(call) = calls.first() {
+    for goroutine in goroutines(printed, sources).iter().filter(|it| !it.is_killed) {
+        if let Some(call) = goroutine.own_calls().first() {
+            let state = &goroutine.state;
             let is_usual = !state.contains("Mutex") && !state.starts_with("chan send");
             *places.entry((is_usual, format!("{call} [{state}]"))).or_default() += 1;
         }
@@ -98,6 +203,9 @@ pub(crate) fn waiting(printed: &str, sources: &Path) -> Vec<String> {
     let mut lines = Vec::new();
     for ((_, place), count) in places.into_iter().take(MAX_PLACES) {
         lines.push(if count == 1 { place } else { format!("{place}, {count} times") });
+    }
+    for sentence in stuck_locks(printed, sources) {
+        lines.extend(sentence.lines().map(str::to_string));
     }
     lines
 }

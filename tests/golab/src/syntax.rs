@@ -1,6 +1,7 @@
 //! Reads the solution's code with Go's own parser, through the program in `go/syntax`.
 
-use crate::toolchain::{Toolchain, go, printed_by};
+use crate::folders::folders_in;
+use crate::toolchain::{go, printed_by};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,6 +15,8 @@ pub(crate) struct File {
     #[serde(skip)]
     pub source: String,
     pub package: String,
+    /// The offset after the package's name, in bytes.
+    pub package_end: usize,
     /// The first syntax error. The other fields may then be incomplete.
     pub error: Option<String>,
     pub imports: Vec<String>,
@@ -23,7 +26,7 @@ pub(crate) struct File {
     pub strings: BTreeSet<String>,
     /// The `f` of each call `x.f()`.
     pub calls: BTreeSet<String>,
-    /// The methods, in the order of the source.
+    /// The methods in the order of the source, and the fields of literals that are functions.
     pub methods: Vec<Method>,
     /// The types that the file registers with gob, if they can be named outside their function.
     pub registered: Vec<Type>,
@@ -31,7 +34,7 @@ pub(crate) struct File {
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Method {
-    /// The receiver's type, without a `*`.
+    /// The receiver's type, without a `*`. A field has none.
     pub receiver: String,
     pub name: String,
     /// The offset of the name, in bytes.
@@ -66,22 +69,26 @@ impl File {
     }
 }
 
-/// Parses the files of each folder in `sources`, except tests. Their paths begin with the folder's
-/// name.
-pub(crate) fn parse(sources: &Path, scratch: &Path) -> Result<BTreeMap<PathBuf, File>, String> {
-    Toolchain::find(sources)?;
+/// Reads the files of all packages in `sources`. Their paths begin with their package's folder.
+pub(crate) fn read_all(sources: &Path) -> BTreeMap<PathBuf, String> {
     let mut texts = BTreeMap::new();
-    for folder in fs::read_dir(sources).into_iter().flatten().flatten() {
-        for file in go_files(&folder.path()) {
+    for folder in folders_in(sources) {
+        for file in go_files(&sources.join(folder)) {
             // If Go needs a file that can't be read, it reports the error.
             if let Some(name) = file.strip_prefix(sources).ok().and_then(Path::to_str)
-                && !name.ends_with("_test.go")
                 && let Ok(text) = read_source(&file)
             {
                 texts.insert(PathBuf::from(name), text);
             }
         }
     }
+    texts
+}
+
+pub(crate) fn parse(
+    mut texts: BTreeMap<PathBuf, String>,
+    scratch: &Path,
+) -> Result<BTreeMap<PathBuf, File>, String> {
     let path = scratch.join("sources.json");
     write(&path, &serde_json::to_string(&texts).expect("the paths are UTF-8"))?;
     write(&scratch.join("syntax.go"), include_str!("../go/syntax/main.go"))?;

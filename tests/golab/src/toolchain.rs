@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 /// An installation of Go that isn't too old.
 pub(crate) struct Toolchain {
     pub root: PathBuf,
-    version: String,
+    pub version: String,
 }
 
 impl Toolchain {
@@ -19,13 +19,19 @@ impl Toolchain {
         let is_end = |it: char| !it.is_ascii_digit();
         let minor = version.strip_prefix("go1.").and_then(|it| it.split(is_end).next());
         if minor.and_then(|it| it.parse::<u32>().ok()).is_none_or(|it| it < *GO_VERSIONS.start()) {
-            return Err(toolchain.unsupported("is too old for golab"));
+            return Err(format!("{} is too old for golab; {}", toolchain.version, advice()));
         }
         Ok(toolchain)
     }
 
-    pub(crate) fn unsupported(&self, why: &str) -> String {
-        format!("{} {why}; install {}", self.version, supported_versions())
+    /// Returns the error for a Go whose files the edits don't fit.
+    pub(crate) fn unknown(&self, why: &str) -> String {
+        let (oldest, newest) = GO_VERSIONS.into_inner();
+        format!(
+            "{} is unknown to golab ({why}); update golab, or install one of Go 1.{oldest} to \
+             1.{newest}",
+            self.version
+        )
     }
 }
 
@@ -39,7 +45,7 @@ pub(crate) fn go(folder: &Path) -> Command {
 
 pub(crate) fn run(go: &mut Command) -> Result<Output, String> {
     go.output().map_err(|error| match error.kind() {
-        ErrorKind::NotFound => format!("`go` is not on the PATH; install {}", supported_versions()),
+        ErrorKind::NotFound => format!("`go` is not on the PATH; {}", advice()),
         _ => format!("cannot start `go`: {error}"),
     })
 }
@@ -53,7 +59,10 @@ pub(crate) fn printed_by(go: &mut Command, name: &str) -> Result<String, String>
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn supported_versions() -> String {
-    let (oldest, newest) = GO_VERSIONS.into_inner();
-    format!("Go 1.{oldest} to 1.{newest} from https://go.dev/dl")
+fn advice() -> String {
+    format!(
+        "install Go 1.{} or later from https://go.dev/dl, and put its `bin` first on the PATH (a \
+         toolchain that `go` switches to doesn't count)",
+        GO_VERSIONS.start()
+    )
 }

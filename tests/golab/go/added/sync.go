@@ -1,4 +1,5 @@
-// Added to Go's package sync: each lock is a point at which the schedule can change.
+// Added to Go's package sync: each lock is a point at which the schedule can change, and knows who
+// holds it.
 
 package sync
 
@@ -7,52 +8,65 @@ import (
 	"runtime"
 )
 
+type golabHolders = runtime.GolabLock
+
 func (m *Mutex) Lock() {
-	runtime.GolabLockPoint(sys.GetCallerPC())
+	runtime.GolabBeforeLock(sys.GetCallerPC(), &m.golab)
 	m.golabLock()
-	runtime.GolabCountLocks(1)
+	golabAfterLock(m.golab, true)
 }
 
 func (m *Mutex) TryLock() bool {
-	runtime.GolabLockPoint(sys.GetCallerPC())
-	return golabCountIf(m.golabTryLock())
+	runtime.GolabBeforeLock(sys.GetCallerPC(), &m.golab)
+	return golabAfterLock(m.golab, m.golabTryLock())
 }
 
 func (m *Mutex) Unlock() {
-	runtime.GolabCountLocks(-1)
+	golabBeforeUnlock(m.golab)
 	m.golabUnlock()
 }
 
-// Lock is counted by the Mutex inside the RWMutex. So is TryLock.
 func (rw *RWMutex) Lock() {
-	runtime.GolabLockPoint(sys.GetCallerPC())
+	runtime.GolabBeforeLock(sys.GetCallerPC(), &rw.golab)
 	rw.golabLock()
-}
-
-func (rw *RWMutex) RLock() {
-	runtime.GolabLockPoint(sys.GetCallerPC())
-	rw.golabRLock()
-	runtime.GolabCountLocks(1)
+	golabAfterLock(rw.golab, true)
 }
 
 func (rw *RWMutex) TryLock() bool {
-	runtime.GolabLockPoint(sys.GetCallerPC())
-	return rw.golabTryLock()
+	runtime.GolabBeforeLock(sys.GetCallerPC(), &rw.golab)
+	return golabAfterLock(rw.golab, rw.golabTryLock())
+}
+
+func (rw *RWMutex) Unlock() {
+	golabBeforeUnlock(rw.golab)
+	rw.golabUnlock()
+}
+
+func (rw *RWMutex) RLock() {
+	runtime.GolabBeforeLock(sys.GetCallerPC(), &rw.golab)
+	rw.golabRLock()
+	golabAfterLock(rw.golab, true)
 }
 
 func (rw *RWMutex) TryRLock() bool {
-	runtime.GolabLockPoint(sys.GetCallerPC())
-	return golabCountIf(rw.golabTryRLock())
+	runtime.GolabBeforeLock(sys.GetCallerPC(), &rw.golab)
+	return golabAfterLock(rw.golab, rw.golabTryRLock())
 }
 
 func (rw *RWMutex) RUnlock() {
-	runtime.GolabCountLocks(-1)
+	golabBeforeUnlock(rw.golab)
 	rw.golabRUnlock()
 }
 
-func golabCountIf(isLocked bool) bool {
+func golabAfterLock(holders *golabHolders, isLocked bool) bool {
 	if isLocked {
 		runtime.GolabCountLocks(1)
 	}
+	runtime.GolabAfterLock(holders, isLocked)
 	return isLocked
+}
+
+func golabBeforeUnlock(holders *golabHolders) {
+	runtime.GolabCountLocks(-1)
+	runtime.GolabUnlock(holders)
 }

@@ -1,4 +1,4 @@
-// Added to Go's package time: the scheduler learns when the solution reads the clock.
+// Added to Go's package time: the scheduler learns when the clock is read, and when a timer is set.
 
 package time
 
@@ -21,4 +21,18 @@ func Since(t Time) Duration {
 func Until(t Time) Duration {
 	runtime.GolabReadClock(sys.GetCallerPC(), 0)
 	return golabUntil(t)
+}
+
+func golabInexact(d Duration) Duration {
+	return Duration(runtime.GolabInexact(int64(d)))
+}
+
+// golabInThisProcess keeps the function of a timer in the process that has set the timer.
+func golabInThisProcess(f func()) func() {
+	process := runtime.GolabCurrent()
+	return func() {
+		if runtime.GolabEnter(process) {
+			f()
+		}
+	}
 }

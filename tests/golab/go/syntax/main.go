@@ -20,6 +20,7 @@ import (
 // File, Method and Type have twins in src/syntax.rs, which explain their fields.
 type File struct {
 	Package    string   `json:"package"`
+	PackageEnd int      `json:"package_end"`
 	Error      string   `json:"error,omitempty"`
 	Imports    []string `json:"imports,omitempty"`
 	Names      []string `json:"names,omitempty"`
@@ -59,7 +60,7 @@ func main() {
 		// With AllErrors, the parser returns all that it has understood.
 		mode := parser.AllErrors | parser.SkipObjectResolution
 		tree, err := parser.ParseFile(positions, name, source, mode)
-		trees[name], files[name] = tree, &File{Package: tree.Name.Name}
+		trees[name], files[name] = tree, &File{Package: tree.Name.Name, PackageEnd: offset(tree.Name.End())}
 		if err != nil {
 			files[name].Error = err.Error()
 		}
@@ -107,6 +108,14 @@ func (file *File) describe(tree *ast.File, globals map[string]bool) {
 					NameAt:   offset(node.Name.Pos()),
 					BodyAt:   offset(node.Body.Lbrace) + 1,
 					IsEmpty:  len(node.Body.List) == 0,
+				})
+			}
+		case *ast.KeyValueExpr:
+			if function, ok := node.Value.(*ast.FuncLit); ok {
+				file.Methods = append(file.Methods, Method{
+					Name:   types.ExprString(node.Key),
+					NameAt: offset(node.Key.Pos()),
+					BodyAt: offset(function.Body.Lbrace) + 1,
 				})
 			}
 		case *ast.CallExpr:

@@ -9,7 +9,7 @@ use support::or_skip;
 #[test]
 fn the_year_names_the_parts() {
     let copy = or_skip!(copy_of_course());
-    add(&copy, "raft/lab_test.go", "package raft // TestInitialElection3A");
+    add(&copy, "raft/lab_test.go", "package raft\nfunc TestInitialElection3A() {}");
     // The program also finds the repository from one of its folders.
     let folder = copy.path().join("src/raft");
     let text = golab(&folder, &[], "run 3a TestBasicAgree3B --seeds 1", 0);

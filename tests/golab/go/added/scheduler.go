@@ -5,18 +5,21 @@
 
 package runtime
 
-import "unsafe"
+import (
+	"internal/abi"
+	"internal/stringslite"
+	"unsafe"
+)
 
 const (
-	// A parked goroutine sleeps for up to this many nanoseconds.
-	golabLongestPark = 25e6
 	// While a server is outdated, one Lock in this many parks its goroutine first.
 	golabParkOneInWhileOutdated = 3
 	// A stall is a park that is long enough for an election. Only one goroutine stalls at a time.
 	golabLongestStall = 1000e6
 	// A stall ends early if GetState has been blocked for this long.
-	golabLongestBlock = 2 * golabLongestPark
-	// A step with this many points has a busy loop, which then sleeps so that time can pass.
+	golabLongestBlock = 50e6
+	// A goroutine with this many points in a step is in a busy loop. It then sleeps, so that time can
+	// pass.
 	golabPointsPerStep = 2000
 	// The same for the step after such a step.
 	golabPointsWhileBusy = 40
@@ -34,7 +37,14 @@ var golab struct {
 	driver guintptr
 	// One point in this many parks its goroutine. None does if it is 0.
 	parkOneIn uint64
-	mayStall  bool
+	// In nanoseconds.
+	longestPark uint64
+	// The parks so far, and the number after which there are no more.
+	parks, maxParks uint64
+	showsParks      bool
+	// When the parks so far are all over.
+	parksEnd int64
+	mayStall bool
 	// Whether a later term than the server's has had a leader.
 	isOutdated bool
 	// The time at which the latest stall ends.
@@ -44,18 +54,40 @@ var golab struct {
 	// The number of mutexes that are locked.
 	locked int
 	// While this is set, points neither park nor yield.
-	isCalm         bool
-	points, budget int
-	// The folder of the solution's packages.
-	sources string
-	places  [1024]golabPlace
+	isCalm bool
+	// The folders of the solution's packages, and of Go's own.
+	sources, library string
+	// What the paths of the tester's files begin with in sources, one on each line.
+	tester string
+	places [4096]golabPlace
 }
 
-// golabPlace is a lock or a channel operation in the code.
+// golabG is a field of each goroutine.
+type golabG struct {
+	process *GolabProcess
+	// The latest step in which it had points, their number, and whether the step before had too many.
+	step     uint64
+	points   int
+	wasBusy  bool
+	isParked bool
+	waitsFor *GolabLock
+	// Its operations, if it is a client of a test.
+	operations golabRate
+}
+
+type golabAuthor uint8
+
+const (
+	golabLibrary golabAuthor = iota
+	golabTester
+	golabSolution
+)
+
+// golabPlace is a lock, a channel operation or a reading of the clock in the code.
 type golabPlace struct {
-	pc         uintptr
-	isSolution bool
-	visits     uint64
+	pc     uintptr
+	author golabAuthor
+	visits uint64
 	// Whether a stall at this place has stopped the whole server.
 	holdsLock bool
 }
@@ -66,11 +98,18 @@ func init() {
 	golab.random = golab.seed
 	golab.parkOneIn = GolabNumber("GOLAB_PARK_ONE_IN")
 	golab.mayStall = GolabNumber("GOLAB_MAY_STALL") == 1
-	golab.budget = golabPointsPerStep
+	golab.longestPark = GolabNumber("GOLAB_LONGEST_PARK")
+	golab.maxParks = GolabNumber("GOLAB_MAX_PARKS")
+	golab.showsParks = GolabNumber("GOLAB_SHOW_PARKS") == 1
+	golab.tester = gogetenv("GOLAB_TESTER")
+	pc := abi.FuncPCABIInternal(golabRandom)
+	file, _ := funcline(findfunc(pc), pc)
+	golab.library = stringslite.TrimSuffix(file, "runtime/golab.go")
 	faketime = int64(GolabNumber("GOLAB_TIME"))
 	golab.sources = gogetenv("GOLAB_SOURCES") + "/"
 	// Most goroutines encode a message, for which a smaller stack would have to grow.
 	startingStackSize = 16 << 10
+	golabInitTest()
 	golab.isOn = true
 }
 
@@ -95,7 +134,7 @@ func golabRandom() uint64 {
 
 // golabEnqueue takes a runnable goroutine, unless it belongs to the runtime.
 func golabEnqueue(gp *g) bool {
-	if !golab.isOn || isSystemGoroutine(gp, false) {
+	if !golab.isOn || gp == golabTest.collector.ptr() || isSystemGoroutine(gp, false) {
 		return false
 	}
 	golab.ready.pushBack(gp)
@@ -103,37 +142,58 @@ func golabEnqueue(gp *g) bool {
 	return true
 }
 
-// golabNext returns a random runnable goroutine, or else the driver.
-func golabNext() *g {
+// golabInherit is called for each new goroutine. A busy loop may be a chain of them.
+func golabInherit(child, parent *g) {
+	old := &parent.golab
+	child.golab = golabG{process: old.process, step: old.step, points: old.points, wasBusy: old.wasBusy}
+}
+
+// golabNext returns the goroutine that runs next, or else whether the scheduler must look again.
+func golabNext() (next *g, looksAgain bool) {
+	if golabTest.isOn {
+		return golabNextInTest()
+	}
 	if golab.nready > 0 {
-		for skip := golabRandom() % min(golab.nready, 32); skip > 0; skip-- {
-			golab.ready.pushBack(golab.ready.pop())
-		}
-		golab.nready--
-		return golab.ready.pop()
+		return golabPick(), false
 	}
 	driver := golab.driver.ptr()
 	if driver != nil {
 		golab.driver = 0
 		casgstatus(driver, _Gwaiting, _Grunnable)
 	}
-	return driver
+	return driver, false
 }
 
-func golabHasPrefix(text, prefix string) bool {
-	return len(text) >= len(prefix) && text[:len(prefix)] == prefix
-}
-
-func golabIsOfSolution(file string) bool {
-	if !golabHasPrefix(file, golab.sources) {
-		return false
+// golabPick removes a random goroutine from the runnable ones.
+func golabPick() *g {
+	for skip := golabRandom() % min(golab.nready, 32); skip > 0; skip-- {
+		golab.ready.pushBack(golab.ready.pop())
 	}
-	file = file[len(golab.sources):]
-	return !golabHasPrefix(file, "labgob/") && !golabHasPrefix(file, "golab_driver/")
+	golab.nready--
+	return golab.ready.pop()
 }
 
-// golabPlaceOf returns nil unless a call comes from the solution. What Go's library does can depend
-// on the garbage collector, so it must not draw random numbers.
+// golabAuthorOf counts other modules as the solution's, because its locks may come from one.
+func golabAuthorOf(file string) golabAuthor {
+	if !stringslite.HasPrefix(file, "/") || stringslite.HasPrefix(file, golab.library) {
+		return golabLibrary
+	}
+	file, isInSources := stringslite.CutPrefix(file, golab.sources)
+	if stringslite.HasSuffix(file, "_test.go") || stringslite.Index(file, "porcupine") >= 0 {
+		return golabTester
+	}
+	for rest := golab.tester; isInSources && rest != ""; {
+		var prefix string
+		prefix, rest, _ = stringslite.Cut(rest, "\n")
+		if stringslite.HasPrefix(file, prefix) {
+			return golabTester
+		}
+	}
+	return golabSolution
+}
+
+// golabPlaceOf returns nil if a call comes from Go's library. What that does can depend on the
+// garbage collector, so it must not draw random numbers.
 func golabPlaceOf(pc uintptr) *golabPlace {
 	if !golab.isOn {
 		return nil
@@ -145,18 +205,23 @@ func golabPlaceOf(pc uintptr) *golabPlace {
 	place := &golab.places[at]
 	if place.pc != pc {
 		file, _ := funcline(findfunc(pc), pc-1)
-		*place = golabPlace{pc: pc, isSolution: golabIsOfSolution(file)}
+		*place = golabPlace{pc: pc, author: golabAuthorOf(file)}
 	}
-	if !place.isSolution {
+	if place.author == golabLibrary {
 		return nil
 	}
 	return place
 }
 
+func golabIsInSolution(pc uintptr) bool {
+	place := golabPlaceOf(pc)
+	return place != nil && place.author == golabSolution
+}
+
 // GolabPoint is called before each lock and channel operation, with the place of that operation.
 func GolabPoint(pc uintptr) {
 	place := golabPlaceOf(pc)
-	if place == nil {
+	if place == nil || place.author != golabSolution {
 		return
 	}
 	place.visits++
@@ -173,13 +238,27 @@ func GolabPoint(pc uintptr) {
 // golabStall sleeps for long, unless the goroutine turns out to hold a channel that serves as a lock.
 func golabStall(place *golabPlace) {
 	golab.stallEnd = faketime + int64(1+golabRandom()%golabLongestStall)
+	golabBeginPark(golab.stallEnd - faketime)
 	for faketime < golab.stallEnd {
 		if golab.blockedSince > 0 && faketime-golab.blockedSince >= golabLongestBlock {
 			place.holdsLock, golab.stallEnd = true, faketime
-			return
+			break
 		}
 		timeSleep(min(golab.stallEnd-faketime, golabLongestBlock))
 	}
+	golabEndPark()
+}
+
+// golabPark sleeps for up to this many nanoseconds.
+func golabPark(longest uint64) {
+	if golab.parks >= golab.maxParks || golabTest.isRestarting {
+		return
+	}
+	time := int64(1 + golabRandom()%longest)
+	golab.parksEnd = max(golab.parksEnd, faketime+time)
+	golabBeginPark(time)
+	timeSleep(time)
+	golabEndPark()
 }
 
 // GolabSetBlocked says after each step whether GetState is blocked.
@@ -191,12 +270,12 @@ func GolabSetBlocked(isBlocked bool) {
 	}
 }
 
-// GolabLockPoint is called before each lock. An outdated server parks here more often. It doesn't at
+// golabLockPoint is called before each lock. An outdated server parks here more often. It doesn't at
 // channel operations, because a channel may be its lock, and the whole server would stand still.
-func GolabLockPoint(pc uintptr) {
-	isGap := golab.isOutdated && !golab.isCalm && golab.locked <= 0 && golabPlaceOf(pc) != nil
+func golabLockPoint(pc uintptr) {
+	isGap := golab.isOutdated && !golab.isCalm && golab.locked <= 0
 	if isGap && golabRandom()%golabParkOneInWhileOutdated == 0 {
-		timeSleep(int64(1 + golabRandom()%golabLongestPark))
+		golabPark(golab.longestPark)
 	}
 	GolabPoint(pc)
 }
@@ -217,22 +296,36 @@ func GolabSetOutdated(isOutdated bool) {
 	golab.isOutdated = isOutdated
 }
 
+// golabCountPoint returns the running goroutine's points in this step, and how many are no busy loop.
+func golabCountPoint() (points, budget int) {
+	own := &getg().golab
+	budget = golabPointsPerStep
+	if own.wasBusy {
+		budget = golabPointsWhileBusy
+	}
+	if own.step != golab.steps {
+		own.step, own.points, own.wasBusy = golab.steps, 0, own.points > budget
+		return golabCountPoint()
+	}
+	own.points++
+	return own.points, budget
+}
+
 // GolabInterrupt may let other goroutines run first, or park this one while other events arrive.
 func GolabInterrupt() {
-	golab.points++
+	points, budget := golabCountPoint()
 	switch {
-	case golab.isCalm && golab.points <= golab.budget+golabPointsPerStep:
-	case golab.points > golab.budget:
+	case golab.isCalm && points <= budget+golabPointsPerStep:
+	case points > budget:
 		timeSleep(golabBusySleep)
 	case golab.parkOneIn > 0 && golabRandom()%golab.parkOneIn == 0:
-		longest := uint64(golabLongestPark) >> (golabRandom() % 4)
-		timeSleep(int64(1 + golabRandom()%longest))
+		golabPark(golab.longestPark >> (golabRandom() % 4))
 	case golab.nready > 0 && golabRandom()%2 == 0:
 		goyield()
 	}
 }
 
-// golabGosched handles the solution's calls of Gosched, which are mostly in busy loops.
+// golabGosched handles the calls of Gosched outside Go's library, which are mostly in busy loops.
 //
 //go:yeswritebarrierrec
 func golabGosched(pc uintptr) bool {
@@ -246,13 +339,17 @@ func golabGosched(pc uintptr) bool {
 // GolabReadClock is called before each reading of the clock, which takes this many nanoseconds.
 // Those of Go's library take no time, so that a new log.Printf doesn't change a run.
 func GolabReadClock(pc uintptr, duration int64) {
-	if golabPlaceOf(pc) == nil {
+	place := golabPlaceOf(pc)
+	if place == nil {
 		return
 	}
+	// The tester orders operations by their times.
+	if place.author == golabTester {
+		duration = max(duration, 1)
+	}
 	faketime += duration
-	golab.points++
 	// A busy loop should rather sleep at its next point, where it may hold no lock.
-	if golab.points > 2*golab.budget+golabPointsPerStep {
+	if points, budget := golabCountPoint(); points > 2*budget+golabPointsPerStep {
 		timeSleep(golabBusySleep)
 	}
 }
@@ -268,11 +365,6 @@ func GolabBegin(now int64) {
 	faketime = max(faketime, now)
 	golab.steps++
 	golab.random = golab.seed + golab.steps<<32
-	wasBusy := golab.points > golab.budget
-	golab.points, golab.budget = 0, golabPointsPerStep
-	if wasBusy {
-		golab.budget = golabPointsWhileBusy
-	}
 }
 
 // GolabSettle returns when all other goroutines are blocked. If isCalm, none is interrupted.
@@ -290,7 +382,11 @@ func GolabNextTimer() (when int64, exists bool) {
 
 // GolabCollect collects garbage if the heap has doubled. Call it only between steps.
 func GolabCollect() {
-	if gcController.heapLive.Load() > 2*gcController.heapMarked+4<<20 {
+	if golabHasGarbage(4 << 20) {
 		GC()
 	}
+}
+
+func golabHasGarbage(least uint64) bool {
+	return gcController.heapLive.Load() > 2*gcController.heapMarked+least
 }

@@ -1,0 +1,142 @@
+// Added to Go's runtime: what a failure shows of parks and locks. src/stacks.rs reads these lines.
+
+package runtime
+
+import (
+	"internal/abi"
+	"internal/stringslite"
+	"unsafe"
+)
+
+// golabCalls has return addresses, the innermost first.
+type golabCalls [12]uintptr
+
+// GolabLock knows who holds a Mutex or an RWMutex of the solution. Other locks have none.
+type GolabLock struct {
+	holders []golabHolder
+}
+
+type golabHolder struct {
+	goid  uint64
+	calls golabCalls
+}
+
+//go:noinline
+func golabCallers() (calls golabCalls) {
+	fpTracebackPCs(unsafe.Pointer(getfp()), calls[:])
+	return calls
+}
+
+// GolabBeforeLock is called before each attempt to lock, with the place of that attempt.
+func GolabBeforeLock(pc uintptr, lock **GolabLock) {
+	if golabIsInSolution(pc) {
+		golabLockPoint(pc)
+		if *lock == nil {
+			*lock = new(GolabLock)
+		}
+	}
+	if *lock != nil {
+		getg().golab.waitsFor = *lock
+	}
+}
+
+// GolabAfterLock is called after each attempt to lock.
+func GolabAfterLock(lock *GolabLock, isLocked bool) {
+	if lock == nil {
+		return
+	}
+	getg().golab.waitsFor = nil
+	if isLocked {
+		lock.holders = append(lock.holders, golabHolder{getg().goid, golabCallers()})
+	}
+}
+
+// GolabUnlock forgets a holder. A goroutine may unlock what another one has locked.
+func GolabUnlock(lock *GolabLock) {
+	if lock == nil || len(lock.holders) == 0 {
+		return
+	}
+	at, last := 0, len(lock.holders)-1
+	for at < last && lock.holders[at].goid != getg().goid {
+		at++
+	}
+	lock.holders[at] = lock.holders[last]
+	lock.holders = lock.holders[:last]
+}
+
+func golabBeginPark(time int64) {
+	golab.parks++
+	getg().golab.isParked = true
+	if golab.showsParks {
+		tenths := (time + 99e3) / 100e3
+		print("golab: parked for ", tenths/10, ".", tenths%10, " ms at ")
+		golabPrintCalls(golabCallers())
+	}
+}
+
+func golabEndPark() {
+	getg().golab.isParked = false
+	if golab.showsParks {
+		print("golab: goes on at ")
+		golabPrintCalls(golabCallers())
+	}
+}
+
+// golabDescribe ends the stack of a goroutine.
+func golabDescribe(gp *g) {
+	golabTellProgress()
+	if gp.golab.process.isKilled() {
+		print("golab: killed\n")
+	}
+	if gp.golab.isParked {
+		print("golab: parked\n")
+	}
+	if lock := gp.golab.waitsFor; lock != nil {
+		for _, holder := range lock.holders {
+			print("golab: waits for goroutine ", holder.goid, " at ")
+			golabPrintCalls(holder.calls)
+		}
+	}
+}
+
+// golabPrintCalls prints a line with the innermost calls in the solution's own packages, such as
+// "raft/raft.go:12: (*Raft).lock, from raft/raft.go:90: (*Raft).Start". It also works in a crash.
+func golabPrintCalls(calls golabCalls) {
+	shown := 0
+	for _, pc := range calls {
+		function := findfunc(pc - 1)
+		if !function.valid() {
+			break
+		}
+		for all, call := newInlineUnwinder(function, pc-1); call.valid(); call = all.next(call) {
+			file, line := all.fileLine(call)
+			path, isInSources := stringslite.CutPrefix(file, golab.sources)
+			isOwn := isInSources && golabAuthorOf(file) == golabSolution
+			if !isOwn || all.srcFunc(call).funcID == abi.FuncIDWrapper || shown == 3 {
+				continue
+			}
+			if shown > 0 {
+				print(", from ")
+			}
+			shown++
+			print(path, ":", line, ": ", golabWithoutPackage(all.srcFunc(call).name()))
+		}
+	}
+	if shown == 0 {
+		print("a place in another module")
+	}
+	print("\n")
+}
+
+// golabWithoutPackage shortens a name such as "6.5840/raft.(*Raft).Start".
+func golabWithoutPackage(name string) string {
+	name, _, _ = stringslite.Cut(name, "[")
+	for hasFolder := true; hasFolder; {
+		var rest string
+		if _, rest, hasFolder = stringslite.Cut(name, "/"); hasFolder {
+			name = rest
+		}
+	}
+	_, name, _ = stringslite.Cut(name, ".")
+	return name
+}

@@ -1,0 +1,223 @@
+// Added to Go's runtime: what runs the course's own tests without a simulator.
+//
+// The clock moves to the next timer when no goroutine can run. So work takes no time, and a fast
+// solution would never reach the end of a test's "five seconds". Requests, a client's operations and
+// the checker's steps have a price instead, and edits of the tester charge it.
+
+package runtime
+
+import (
+	"internal/stringslite"
+	"unsafe"
+)
+
+const (
+	// Requests and operations are counted for this many nanoseconds at a time.
+	golabWindow = 200e6
+	// So many requests in a window are fast. A price that is always high would hide races.
+	golabFastRequests = 60
+	golabFastRequest  = 0.5e6
+	golabSlowRequest  = 5e6
+	// The price in a test that measures time, traffic or memory.
+	golabMeasuredRequest = 0.1e6
+	// Solutions encode their whole log for each operation, so CPU time grows with their square.
+	// Bursts, unlike even pauses, let the operations of different clients overlap.
+	golabOperationsPerWindow  = 10
+	golabChecksPerMillisecond = 1000
+)
+
+var golabTest struct {
+	isOn, isMeasured bool
+	switches         uint64
+	// The goroutine that is in GC. All others wait, and so does the clock.
+	collector guintptr
+	// The goroutine that calls GC when the heap has doubled, while it waits for that.
+	janitor  guintptr
+	requests golabRate
+	checks   uint64
+	// Whether a server has crashed since the last restart, and whether a restart waits for the parks.
+	hasCrashed, isRestarting bool
+	hasFailed                bool
+}
+
+// golabRate counts events in the current window.
+type golabRate struct {
+	window int64
+	count  int
+}
+
+func (rate *golabRate) add() int {
+	if window := faketime / golabWindow; window != rate.window {
+		*rate = golabRate{window: window}
+	}
+	rate.count++
+	return rate.count
+}
+
+func golabInitTest() {
+	golabTest.isOn = GolabNumber("GOLAB_IS_TEST") == 1
+	golabTest.isMeasured = GolabNumber("GOLAB_IS_MEASURED") == 1
+	if golabTest.isOn {
+		go golabJanitor()
+	}
+}
+
+func golabJanitor() {
+	for {
+		golabTest.janitor.set(getg())
+		gopark(nil, nil, waitReasonZero, traceBlockGeneric, 1)
+		GC()
+	}
+}
+
+// golabBeginGC is called at the start of GC, and golabEndGC at its end.
+func golabBeginGC() {
+	if golabTest.isOn {
+		golabTest.collector.set(getg())
+	}
+}
+
+func golabEndGC() {
+	golabTest.collector = 0
+}
+
+func golabNextInTest() (next *g, looksAgain bool) {
+	if golabTest.collector != 0 {
+		return nil, false
+	}
+	if janitor := golabTest.janitor.ptr(); janitor != nil && golabHasGarbage(16<<20) {
+		golabTest.janitor = 0
+		casgstatus(janitor, _Gwaiting, _Grunnable)
+		return janitor, false
+	}
+	for golab.nready > 0 {
+		// What one goroutine draws, perhaps in order to print, changes nothing for the next.
+		golabTest.switches++
+		golab.random = golab.seed + golabTest.switches<<32
+		if golabTest.switches%1024 == 0 {
+			golabTellProgress()
+		}
+		if next := golabPick(); !next.golab.process.isKilled() {
+			return next, false
+		}
+	}
+	when, exists := GolabNextTimer()
+	if exists {
+		golab.steps++
+		// A timer is never exact, and a solution may count on that: time.Since(start) > timeout.
+		faketime = max(faketime, when+1000)
+	}
+	return nil, exists
+}
+
+// golabTellProgress writes the time and the number of parks to the standard output, which nothing
+// else reaches. A process that is silent for long is in an endless loop.
+func golabTellProgress() {
+	if golabTest.isOn {
+		progress := [2]uint64{uint64(faketime), golab.parks}
+		write1(1, noescape(unsafe.Pointer(&progress)), int32(unsafe.Sizeof(progress)))
+	}
+}
+
+// GolabInexact returns how long a sleep really takes. Exact ones would keep the servers in step.
+func GolabInexact(time int64) int64 {
+	if !golabTest.isOn || time <= 0 || time > 1<<60 {
+		return time
+	}
+	if time >= 10e6 {
+		return time + int64(golabRandom()%1e6)
+	}
+	return max(time, 1e6)
+}
+
+//go:linkname golabSleep time.Sleep
+func golabSleep(time int64) {
+	timeSleep(GolabInexact(time))
+}
+
+// GolabRequest is called when the network takes a request.
+func GolabRequest() {
+	var mean uint64 = golabFastRequest
+	if golabTest.isMeasured {
+		mean = golabMeasuredRequest
+	} else if golabTest.requests.add() > golabFastRequests {
+		mean = golabSlowRequest
+	}
+	timeSleep(int64(mean/2 + golabRandom()%mean))
+}
+
+// GolabOperation is called by the method that counts a client's operations. Since 2025, the tester
+// also counts those of the solution's own clerks, which aren't paced.
+func GolabOperation() {
+	_, file, _, _ := Caller(2)
+	isClient := stringslite.HasSuffix(file, "_test.go") || stringslite.HasSuffix(file, "/porcupine.go")
+	if isClient && !golabTest.isMeasured && getg().golab.operations.add() >= golabOperationsPerWindow {
+		timeSleep(golabWindow - faketime%golabWindow)
+	}
+}
+
+// GolabCheck is called for each step of the checker of linearizability, so that its timeout comes.
+func GolabCheck() {
+	golabTest.checks++
+	if golabTest.checks%golabChecksPerMillisecond == 0 {
+		timeSleep(1e6)
+	}
+}
+
+// GolabCrash is called when the network loses a server.
+func GolabCrash() {
+	golabTest.hasCrashed = true
+}
+
+// GolabRestart is called for each new end of the network. After a crash, it waits for all parks.
+// Otherwise the tester would blame a new server for the last command of its predecessor.
+func GolabRestart() {
+	if golabTest.hasCrashed {
+		golabTest.hasCrashed, golabTest.isRestarting = false, true
+		timeSleep(max(golab.parksEnd-faketime, 0) + 10e3)
+		golabTest.isRestarting = false
+	}
+}
+
+// GolabHints returns what the tester has seen of the solution's mistakes.
+var GolabHints = func() []string { return nil }
+
+// GolabEnd is called when a test fails, and when the process ends. The first failure prints the
+// stacks, because deferred calls will soon kill the servers.
+func GolabEnd(hasFailed bool) {
+	golabTellProgress()
+	if !golabTest.isOn || !hasFailed || golabTest.hasFailed {
+		return
+	}
+	golabTest.hasFailed = true
+	print("golab: failed\n")
+	for _, hint := range GolabHints() {
+		print("golab: hint: ", hint, "\n")
+	}
+	stacks := make([]byte, 16<<20)
+	gwrite(stacks[:Stack(stacks, true)])
+	print("golab: end of stacks\n")
+}
+
+// GolabProcess stands for a process that the tester starts. Goroutines inherit it.
+type GolabProcess struct {
+	// The goroutines of a killed process never run again, not even their deferred calls.
+	IsKilled bool
+	// What the tester keeps for this process.
+	State any
+}
+
+func (process *GolabProcess) isKilled() bool {
+	return process != nil && process.IsKilled
+}
+
+// GolabCurrent returns the process of this goroutine, or nil in the tester's own.
+func GolabCurrent() *GolabProcess {
+	return getg().golab.process
+}
+
+// GolabEnter moves a new goroutine into a process, and reports whether that still runs.
+func GolabEnter(process *GolabProcess) bool {
+	getg().golab.process = process
+	return !process.isKilled()
+}

@@ -1,0 +1,123 @@
+//! Compiles with the user's Go. An overlay replaces files during the build, so that neither the
+//! repository nor Go changes.
+
+use crate::course::Course;
+use crate::edits::{ADDED, EDITED};
+use crate::syntax::{read_source, write};
+use crate::toolchain::{self, Toolchain, run};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The argument of `go build -overlay`.
+#[derive(Serialize)]
+pub(crate) struct Overlay<'a> {
+    #[serde(skip)]
+    course: &'a Course,
+    #[serde(skip)]
+    folder: PathBuf,
+    #[serde(skip)]
+    copies: usize,
+    /// The file that replaces each file. An empty path removes it.
+    #[serde(rename = "Replace")]
+    replacements: BTreeMap<PathBuf, PathBuf>,
+}
+
+impl<'a> Overlay<'a> {
+    /// Returns an overlay that makes Go's library deterministic. Its files are in `scratch`.
+    pub(crate) fn new(course: &'a Course, scratch: &Path) -> Result<Self, String> {
+        let folder = tempfile::tempdir_in(scratch);
+        let folder = folder.map_err(|it| format!("cannot create a temporary folder: {it}"))?.keep();
+        let mut overlay = Self { course, folder, copies: 0, replacements: BTreeMap::new() };
+        let go = Toolchain::find(&course.sources)?;
+        let library = go.root.join("src");
+        for (file, edits) in EDITED {
+            let mut source = read_source(&library.join(file)).map_err(|it| go.unknown(&it))?;
+            for edit in *edits {
+                let unknown = |text| go.unknown(&format!("it looks for {text:?} in {file}"));
+                source = edit.apply(&source).map_err(unknown)?;
+            }
+            overlay.put(library.join(file), &source)?;
+        }
+        for (file, source) in ADDED {
+            overlay.put(library.join(file), source)?;
+        }
+        Ok(overlay)
+    }
+
+    pub(crate) fn put(&mut self, file: PathBuf, source: &str) -> Result<(), String> {
+        self.copies += 1;
+        let copy = self.folder.join(format!("golab{}.go", self.copies));
+        write(&copy, source)?;
+        self.replacements.insert(file, copy);
+        Ok(())
+    }
+
+    pub(crate) fn remove(&mut self, file: PathBuf) {
+        self.replacements.insert(file, PathBuf::new());
+    }
+
+    /// Runs `go` with these words on the package in a folder. Returns the program, or else Go's
+    /// message. A user who waits sees `name`.
+    pub(crate) fn build(
+        &self,
+        name: &str,
+        words: &[&str],
+        package: &str,
+    ) -> Result<Result<PathBuf, String>, String> {
+        let (program, list) = (self.folder.join("program"), self.folder.join("overlay.json"));
+        let json = serde_json::to_string(self);
+        write(&list, &json.map_err(|it| format!("Go can't compile in this folder: {it}"))?)?;
+        if std::io::stderr().is_terminal() {
+            let year = self.course.year;
+            eprintln!(
+                "Compiling {name}, in the layout of {year}; the first time can take a minute"
+            );
+        }
+        let mut build = self.go();
+        if words.contains(&"-race") {
+            build.env("CGO_ENABLED", "1");
+        }
+        build.args(words);
+        build.args(["-tags=faketime", "-trimpath=false", "-buildvcs=false", "-ldflags=-s -w"]);
+        build.arg("-overlay").arg(list).arg("-o").arg(&program).arg(format!("./{package}"));
+        let output = run(&mut build)?;
+        if output.status.success() {
+            return Ok(Ok(program));
+        }
+        Ok(Err(self.with_original_names(String::from_utf8_lossy(&output.stderr).trim_end())))
+    }
+
+    fn go(&self) -> Command {
+        let sources = &self.course.sources;
+        let mut go = toolchain::go(sources);
+        if !sources.ancestors().any(|it| it.join("go.mod").is_file()) {
+            go.env("GO111MODULE", "off");
+            if self.course.import_prefix.is_empty() {
+                go.env("GOPATH", sources.parent().unwrap_or(sources));
+            }
+        }
+        go
+    }
+
+    /// Names the replaced files in a message of Go, which names their copies. A `//line` comment
+    /// would do that too, but Go 1.24 then ignores the file's version of the language.
+    fn with_original_names(&self, message: &str) -> String {
+        let mut parts = Vec::new();
+        for part in message.split_inclusive('\n').flat_map(|line| line.split_inclusive(" at ")) {
+            let (place, rest) = part.split_once(':').unwrap_or_default();
+            let is_copy =
+                |copy: &Path| copy.file_name().is_some_and(|it| Path::new(place).ends_with(it));
+            parts.push(match self.replacements.iter().find(|(_, copy)| is_copy(copy)) {
+                Some((file, _)) => {
+                    let file = file.strip_prefix(&self.course.sources).unwrap_or(file);
+                    format!("{}:{rest}", file.display())
+                }
+                None => part.to_string(),
+            });
+        }
+        parts.concat()
+    }
+}
