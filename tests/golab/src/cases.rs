@@ -85,7 +85,7 @@ const STALLED: [&str; 7] = [
 ];
 
 /// One lock or channel operation in this many parks its goroutine. The seed chooses the number.
-const PARK_ONE_IN: [u32; 4] = [30, 100, 10, 0];
+pub(crate) const PARK_ONE_IN: [u32; 4] = [30, 100, 10, 0];
 
 /// Returns the time after which every call fails. The extra parts hold messages back, and expect
 /// that clerks try other servers meanwhile. The course's clerks need no timeouts for that.

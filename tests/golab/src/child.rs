@@ -106,14 +106,14 @@ pub(crate) fn broken_protocol(why: impl Display) -> Failure {
 
 /// Returns the CPU time of a process that hasn't been waited for, with that of its ended threads.
 #[cfg(target_os = "linux")]
-fn cpu_time(pid: u32) -> Duration {
+pub(crate) fn cpu_time(pid: u32) -> Duration {
     let clock = nix::time::clock_getcpuclockid(nix::unistd::Pid::from_raw(pid.cast_signed()));
     clock.and_then(nix::time::clock_gettime).map_or(Duration::ZERO, Duration::from)
 }
 
 /// Only Linux tells the CPU time of another process.
 #[cfg(not(target_os = "linux"))]
-fn cpu_time(_pid: u32) -> Duration {
+pub(crate) fn cpu_time(_pid: u32) -> Duration {
     Duration::ZERO
 }
 

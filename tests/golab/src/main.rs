@@ -5,6 +5,7 @@
 //!
 //! | modules | their job |
 //! |---|---|
+//! | `test` | runs the course's own tests, and needs no simulator |
 //! | `program`, `cases` | the command line, and the scenarios that are fair to the course's rules |
 //! | `course`, `syntax` | recognise the repository, and parse its code |
 //! | `overlay`, `edits`, `toolchain`, `folders` | compile and run Go with the files in `go` |
@@ -41,10 +42,15 @@ mod services;
 mod solution;
 mod stacks;
 mod syntax;
+mod test;
 mod toolchain;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    ExitCode::from(program::main())
+    let words: Vec<_> = std::env::args_os().skip(1).collect();
+    match words.split_first() {
+        Some((command, rest)) if command == "test" => test::main(rest.to_vec()).into(),
+        _ => program::main().into(),
+    }
 }

@@ -99,7 +99,7 @@ fn goroutines(printed: &str, sources: &Path) -> Vec<Goroutine> {
 }
 
 /// Combines two lines, such as `6.5840/raft.(*Raft).Start(0xc0)` and `/src/raft/raft.go:12 +0x1d`.
-fn call(function: &str, place: &str, sources: &Path) -> Option<String> {
+pub(crate) fn call(function: &str, place: &str, sources: &Path) -> Option<String> {
     let place = Path::new(place.split(" +0x").next()?.split(" fp=").next()?);
     let place = place.strip_prefix(sources).ok()?;
     let is_added = place.iter().any(|it| it.as_encoded_bytes().starts_with(b"golab"));

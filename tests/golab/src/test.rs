@@ -1,0 +1,227 @@
+//! `golab test`: runs the course's own tests, each with each seed in a process of its own.
+//!
+//! | module | its job |
+//! |---|---|
+//! | `arguments` | the command line |
+//! | `build` | compiles a package's tests, with the edits that their tester needs |
+//! | `runner` | runs one test with one seed |
+//! | `verdict` | reads what that has printed |
+//! | `gap` | finds the park that a failure needs |
+//! | `results` | the table, and the JSON |
+
+mod arguments;
+mod build;
+mod gap;
+mod results;
+mod runner;
+mod verdict;
+
+use crate::course::Course;
+use crate::toolchain::Toolchain;
+use arguments::Arguments;
+use indicatif::{ProgressBar, ProgressStyle};
+use lab::cli::{BAD_USE, FAILED, WELL};
+use process::workers::in_order;
+use results::{Ending, Results, Table};
+use runner::{Job, Run, Runner};
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::{env, io};
+use verdict::Verdict;
+
+/// The exit status with which shells report Ctrl-C.
+const INTERRUPTED: u8 = 130;
+
+/// The packages that are tested unless the user names some, in the course's order.
+const LABS: [&str; 12] = [
+    "kvsrv",
+    "kvsrv1",
+    "kvsrv1/lock",
+    "raft",
+    "raft1",
+    "kvraft",
+    "kvraft1/rsm",
+    "kvraft1",
+    "shardmaster",
+    "shardctrler",
+    "shardkv",
+    "shardkv1",
+];
+
+static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
+
+/// A test of a package that is compiled.
+struct Test {
+    package: String,
+    name: String,
+    program: PathBuf,
+}
+
+/// Takes the words after `test`, and returns the exit status.
+pub(crate) fn main(words: Vec<OsString>) -> u8 {
+    let arguments = Arguments::read(words);
+    let _ = ctrlc::set_handler(|| IS_INTERRUPTED.store(true, Relaxed));
+    let mut results = Results::default();
+    // Even after `kill -9`, the file must not have the results of an earlier run.
+    let mut outcome = results.save(arguments.json.as_deref());
+    if outcome.is_ok() {
+        outcome = run(&arguments, &mut results);
+    }
+    if IS_INTERRUPTED.load(Relaxed) {
+        // The signal has also reached the compiler, whose error means nothing.
+        results.ending = Ending::Interrupted;
+    } else if let Err(why) = outcome {
+        results.add_error(why);
+    }
+    if let Err(why) = results.save(arguments.json.as_deref()) {
+        results.add_error(why);
+    }
+    match results.ending {
+        Ending::Interrupted => INTERRUPTED,
+        _ if !results.errors.is_empty() => BAD_USE,
+        Ending::Finished if !results.has_failures() => WELL,
+        _ => FAILED,
+    }
+}
+
+fn run(arguments: &Arguments, results: &mut Results) -> Result<(), String> {
+    let scratch = tempfile::Builder::new().prefix("golab-").tempdir();
+    let scratch = scratch.map_err(|it| format!("cannot create a temporary folder: {it}"))?;
+    let here = env::current_dir().map_err(|it| format!("cannot read this folder: {it}"))?;
+    let course = Course::find(&here, scratch.path(), &arguments.choices())?;
+    let runner = Runner::new(&course, arguments, scratch.path());
+    results.year = Some(course.year);
+    results.go = Some(Toolchain::find(&course.sources)?.version);
+    results.seeds = arguments.seeds().collect();
+    let mut tests = Vec::new();
+    for package in packages(&course, &here, &arguments.packages)? {
+        let found = build::compile(&course, &package, arguments, scratch.path())
+            .and_then(|program| runner.list(&package, &program));
+        match found {
+            _ if runner.ending().is_some() => break,
+            Ok(found) => tests.extend(found),
+            Err(why) => results.add_error(why),
+        }
+    }
+    if tests.is_empty() && results.errors.is_empty() && runner.ending().is_none() {
+        return Err(format!("no test has a name that matches `{}`", arguments.run));
+    }
+    results.plan(&tests);
+    let mut table = Table::new(arguments, &tests);
+    let written = run_all(&runner, &tests, &mut table, results);
+    results.ending = runner.ending().unwrap_or(Ending::Finished);
+    match written.and_then(|()| table.end(results)) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(format!("cannot write to standard output: {error}"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn run_all(
+    runner: &Runner<'_>,
+    tests: &[Test],
+    table: &mut Table<'_>,
+    results: &mut Results,
+) -> io::Result<()> {
+    let seeds = runner.arguments.seeds();
+    let count = (seeds.end - seeds.start) as usize;
+    let job =
+        |number: usize| Job::new(&tests[number / count], seeds.start + (number % count) as u64);
+    let style = ProgressStyle::with_template("{bar:30} {pos} of {len} runs, {elapsed} {msg}");
+    let bar = ProgressBar::new((tests.len() * count) as u64);
+    bar.set_style(style.expect("the template is valid"));
+    // A test that hangs takes long, so its further seeds are left out.
+    let last_seeds: Vec<_> = tests.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
+    let is_wanted = |number: usize| job(number).seed <= last_seeds[number / count].load(Relaxed);
+    let work = |number: usize| -> Option<Result<Run, String>> {
+        if !is_wanted(number) {
+            return None;
+        }
+        bar.set_message(job(number).test.name.clone());
+        let run = runner.run(job(number)).transpose()?;
+        if run.as_ref().is_ok_and(|it| it.verdict.has_hung()) {
+            last_seeds[number / count].fetch_min(job(number).seed, Relaxed);
+        }
+        Some(run)
+    };
+    let finished = |number: usize, run: Option<Result<Run, String>>| {
+        bar.inc(1);
+        let (job, mut has_failed) = (job(number), false);
+        match run {
+            Some(Ok(mut run)) if is_wanted(number) => {
+                if let Verdict::Failed(failure) = &mut run.verdict {
+                    has_failed = true;
+                    if table.is_new(failure) {
+                        bar.set_message(format!("{}: looking for a race", job.test.name));
+                        failure.causes.extend(gap::find(runner, job, run.parks, failure));
+                    }
+                }
+                bar.suspend(|| table.add_run(job, &run)).inspect_err(|_| runner.stop())?;
+                results.add_run(number / count, job.seed, &run);
+            }
+            Some(Err(why)) => {
+                runner.stop();
+                bar.suspend(|| results.add_error(why));
+            }
+            _ => {}
+        }
+        let is_last = has_failed && runner.arguments.failfast;
+        if is_last || job.seed + 1 == seeds.end {
+            let row = &results.tests[number / count];
+            bar.suspend(|| table.end_test(row)).inspect_err(|_| runner.stop())?;
+        }
+        if is_last {
+            runner.stop();
+            return Err(None);
+        }
+        Ok(())
+    };
+    let outcome = in_order(runner.arguments.jobs(), tests.len() * count, work, finished);
+    bar.finish_and_clear();
+    outcome.or_else(|error: Option<io::Error>| error.map_or(Ok(()), Err))
+}
+
+/// Returns the packages that some words name, as `go test` takes them or by their place in `src`.
+fn packages(course: &Course, here: &Path, words: &[String]) -> Result<Vec<String>, String> {
+    let has_tests = |package: &Path| course.tests.keys().any(|it| it.parent() == Some(package));
+    let labs_in = |folder: &Path| -> Vec<String> {
+        let is_wanted =
+            |lab: &&str| Path::new(lab).starts_with(folder) && has_tests(Path::new(lab));
+        LABS.into_iter().filter(is_wanted).map(str::to_string).collect()
+    };
+    let all = labs_in(Path::new(""));
+    let mut chosen = Vec::new();
+    let default = [".".to_string()];
+    for word in if words.is_empty() { &default } else { words } {
+        let name = word.trim_end_matches("...");
+        let name = name.strip_prefix(&course.import_prefix).unwrap_or(name);
+        let folder = here.join(name).canonicalize().or(course.sources.join(name).canonicalize());
+        let sources = course.sources.canonicalize().unwrap_or_default();
+        let found = match folder.as_deref().map(|it| (it, it.strip_prefix(&sources))) {
+            Ok((_, Ok(package))) if package.starts_with("mr") => {
+                return Err("the tests of MapReduce start real processes; use `go test`".into());
+            }
+            Ok((_, Ok(package))) if has_tests(package) && !word.ends_with("...") => {
+                vec![package.to_string_lossy().into_owned()]
+            }
+            Ok((_, Ok(package))) => labs_in(package),
+            Ok((folder, Err(_))) if sources.starts_with(folder) => all.clone(),
+            _ => Vec::new(),
+        };
+        if found.is_empty() {
+            return Err(format!(
+                "`{word}` is no folder with tests. The labs are: {}. To choose tests by their \
+                 names, use -run",
+                all.join(", ")
+            ));
+        }
+        for package in found {
+            if !chosen.contains(&package) {
+                chosen.push(package);
+            }
+        }
+    }
+    Ok(chosen)
+}

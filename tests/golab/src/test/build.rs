@@ -1,0 +1,241 @@
+//! Compiles the tests of a package, with the edits that their tester needs in simulated time. No
+//! edit adds a line.
+
+use super::arguments::Arguments;
+use crate::course::{Course, Lab, files_in, is_test, is_tester};
+use crate::edits::Edit::{self, Replace, ReplaceAll};
+use crate::overlay::Overlay;
+use crate::syntax::{File, Method, go_files};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+/// A call that the tester must make first in a method. `go/added/tests.go` explains each.
+struct Hook {
+    /// What the file's path ends with.
+    files: &'static [&'static str],
+    receivers: &'static [&'static str],
+    names: &'static [&'static str],
+    call: &'static str,
+}
+
+const NETWORK: &[&str] = &["labrpc/labrpc.go"];
+
+const HOOKS: [Hook; 5] = [
+    Hook { files: NETWORK, receivers: &["Network"], names: &["processReq"], call: "GolabRequest" },
+    Hook { files: NETWORK, receivers: &["Network"], names: &["DeleteServer"], call: "GolabCrash" },
+    Hook { files: NETWORK, receivers: &["Network"], names: &["MakeEnd"], call: "GolabRestart" },
+    Hook {
+        files: &["kvraft/config.go", "kvsrv/config.go", "tester1/config.go"],
+        receivers: &["config", "Config"],
+        names: &["op", "Op", "OpInc"],
+        call: "GolabOperation",
+    },
+    Hook {
+        files: &["models/kv.go", "models1/kv.go"],
+        receivers: &[""],
+        names: &["Step"],
+        call: "GolabCheck",
+    },
+];
+
+/// The edits with which the daemons of 2026 run in the tester's process.
+const DAEMONS: [(&str, &[Edit]); 5] = [
+    (
+        "tester1/daemonclnt.go",
+        &[
+            Replace("\"os/exec\"", ""),
+            Replace("*exec.Cmd", "*golabCmd"),
+            Replace("exec.Command(", "golabCommand("),
+        ],
+    ),
+    (
+        "tester1/daemonsrv.go",
+        &[
+            Replace("\"flag\"", ""),
+            Replace("\tflag.Parse()", "\tgolabParseFlags()"),
+            ReplaceAll("os.Args", "GolabArgs()"),
+            Replace("\trpcc = ", "\tgolabOwn().rpcc = "),
+            Replace("mep.Kill()", "_, _ = mep, golabOwn().Process.Kill()"),
+        ],
+    ),
+    ("tester1/annotator.go", &[ReplaceAll(" rpcc.RPCMarshall(", " golabOwn().rpcc.RPCMarshall(")]),
+    ("tester1/sockrpc/rpcclnt.go", &[Replace("net.Dial(", "golabDial(")]),
+    ("tester1/sockrpc/rpcsrv.go", &[Replace("net.Listen(", "golabListen(")]),
+];
+
+/// The changed and the added files, by their paths in the sources.
+type Changes = BTreeMap<PathBuf, String>;
+
+/// Returns the program with a package's tests.
+pub(super) fn compile(
+    course: &Course,
+    package: &str,
+    arguments: &Arguments,
+    scratch: &Path,
+) -> Result<PathBuf, String> {
+    let mut overlay = Overlay::new(course, scratch)?;
+    let mut changes = Changes::new();
+    if arguments.tests.is_some() {
+        for file in go_files(&course.sources.join(package)).into_iter().filter(|it| is_test(it)) {
+            overlay.remove(file);
+        }
+        for (path, file) in course.files.iter().chain(&course.tests).filter(|it| is_tester(it.0)) {
+            changes.insert(path.clone(), file.source.clone());
+        }
+    }
+    let used = used_files(course, package);
+    // Go reports a syntax error better than a missing edit does.
+    if used.values().all(|it| it.error.is_none()) {
+        add_hooks(&used, &mut changes)?;
+        mend_race_of_tester(&used, &mut changes);
+        if used.contains_key(Path::new(DAEMONS[0].0)) {
+            link_daemons(course, package, &used, &mut changes)?;
+        }
+        // The hints have no locks, because those would hide data races.
+        if package == course.package(Lab::Raft) && !arguments.race {
+            add_hints(package, &used, &mut changes);
+        }
+    }
+    for (path, source) in changes {
+        overlay.put(course.sources.join(path), &source)?;
+    }
+    let race = if arguments.race { "-race" } else { "-race=false" };
+    let built = overlay.build(package, &["test", "-c", "-vet=off", race], package)?;
+    built.map_err(|message| format!("{package} doesn't compile:\n{message}"))
+}
+
+/// Returns the files of a package with its tests, and of all packages that they import.
+fn used_files<'a>(course: &'a Course, package: &str) -> BTreeMap<&'a Path, &'a File> {
+    let is_in = |path: &Path, package: &str| path.parent() == Some(Path::new(package));
+    let mut unread: Vec<_> = course.tests.iter().filter(|it| is_in(it.0, package)).collect();
+    unread.extend(course.files.iter().filter(|it| is_in(it.0, package)));
+    let (mut used, mut imported) = (BTreeMap::new(), BTreeSet::new());
+    while let Some((path, file)) = unread.pop() {
+        used.insert(path.as_path(), file);
+        for import in file.imports.iter().filter_map(|it| it.strip_prefix(&course.import_prefix)) {
+            if imported.insert(import) {
+                unread.extend(course.files.iter().filter(|it| is_in(it.0, import)));
+            }
+        }
+    }
+    used
+}
+
+fn does_not_fit(path: &Path, what: &str) -> String {
+    format!(
+        "golab must change {what} in {}, and doesn't find that. If you have edited this file, \
+         restore the course's version. golab knows the testers of 2020 to 2026",
+        path.display()
+    )
+}
+
+fn add_hooks(used: &BTreeMap<&Path, &File>, changes: &mut Changes) -> Result<(), String> {
+    for (path, file) in used {
+        let mut insertions = Vec::new();
+        for hook in HOOKS.iter().filter(|it| it.files.iter().any(|file| path.ends_with(file))) {
+            let fits = |it: &&Method| {
+                hook.receivers.contains(&it.receiver.as_str()) && hook.names.contains(&&*it.name)
+            };
+            let Some(method) = file.methods.iter().find(fits) else {
+                return Err(does_not_fit(path, &format!("`{}`", hook.names.join("` or `"))));
+            };
+            insertions.push((method.body_at, format!("golab.{}();", hook.call)));
+        }
+        if insertions.is_empty() {
+            continue;
+        }
+        insertions.push((file.package_end, "; import golab \"runtime\"".into()));
+        insertions.sort();
+        let mut source = file.source.clone();
+        for (at, text) in insertions.iter().rev() {
+            source.insert_str(*at, text);
+        }
+        changes.insert(path.into(), source);
+    }
+    Ok(())
+}
+
+/// The counter that the tests of `rsm` replicate has a lock, which its `Restore` forgets.
+fn mend_race_of_tester(used: &BTreeMap<&Path, &File>, changes: &mut Changes) {
+    let path = Path::new("kvraft1/rsm/server.go");
+    let Some(file) = used.get(path) else { return };
+    let is_unlocked = |it: &Method| {
+        let body = file.source[it.body_at..].split("\n}").next().unwrap_or_default();
+        it.name == "Restore" && body.contains("rs.counter") && !body.contains("Lock()")
+    };
+    let source = file.with_first_statement(is_unlocked, "rs.mu.Lock(); defer rs.mu.Unlock()");
+    changes.insert(path.into(), source);
+}
+
+/// Adds a copy of each daemon that the tests name, as an external test file.
+fn link_daemons(
+    course: &Course,
+    package: &str,
+    used: &BTreeMap<&Path, &File>,
+    changes: &mut Changes,
+) -> Result<(), String> {
+    for (path, edits) in DAEMONS {
+        let source = used.get(Path::new(path)).map_or("", |it| &it.source);
+        changes.insert(path.into(), edited(Path::new(path), source, edits)?);
+    }
+    for (path, source) in [
+        ("tester1/golab.go", include_str!("../../go/tester/daemons.go")),
+        ("tester1/sockrpc/golab.go", include_str!("../../go/tester/sockets.go")),
+    ] {
+        changes.insert(path.into(), source.replace("6.5840/", &course.import_prefix));
+    }
+    let own = files_in(&course.files, package).first().map_or("", |it| &it.package);
+    for (number, (path, file)) in course.files.iter().enumerate() {
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        let is_daemon = path.starts_with("main") && file.calls.contains("InitDaemon");
+        if !is_daemon || !used.values().any(|it| it.strings.contains(&*name)) {
+            continue;
+        }
+        let edits = [
+            ReplaceAll("os.Args", "tester.GolabArgs()"),
+            Replace("package main", "package golabPackage"),
+            Replace("func main()", "func golabMain()"),
+        ];
+        let main = format!("golabMain{number}");
+        let source = edited(path, &file.source, &edits)?.replace("golabMain", &main);
+        let source = source.replace("golabPackage", &format!("{own}_test"));
+        let source =
+            format!("{source}\nfunc init() {{ tester.GolabDaemons[{name:?}] = {main} }}\n");
+        changes.insert(Path::new(package).join(format!("golab_{name}_test.go")), source);
+    }
+    Ok(())
+}
+
+fn edited(path: &Path, source: &str, edits: &[Edit]) -> Result<String, String> {
+    let mut source = source.to_string();
+    for edit in edits {
+        source =
+            edit.apply(&source).map_err(|it| does_not_fit(path, &format!("`{}`", it.trim())))?;
+    }
+    Ok(source)
+}
+
+/// Shows `go/tester/hints.go` the results of `Start`, and what the tester reads from `applyCh`. A
+/// package in which that isn't possible gets no hints.
+fn add_hints(package: &str, used: &BTreeMap<&Path, &File>, changes: &mut Changes) {
+    const READ: &str = "for m := range applyCh {";
+    let (mut found, mut start) = (Changes::new(), None);
+    for (path, file) in used.iter().filter(|it| it.0.parent() == Some(Path::new(package))) {
+        let is_start = |it: &&Method| it.receiver == "Raft" && it.name == "Start";
+        if is_tester(path) && file.source.contains(READ) {
+            found.insert(path.into(), file.source.replace(READ, &format!("{READ} golabApply(m);")));
+        } else if let Some(method) = file.methods.iter().find(is_start) {
+            let mut source = file.source.clone();
+            source.insert_str(method.name_at, "golab");
+            start = Some((path.to_path_buf(), source, &file.package));
+        }
+    }
+    if let Some((path, source, name)) = start
+        && !found.is_empty()
+    {
+        let hints = include_str!("../../go/tester/hints.go");
+        let hints = hints.replace("package solution", &format!("package {name}"));
+        changes.extend([(path, source), (Path::new(package).join("golab.go"), hints)]);
+        changes.append(&mut found);
+    }
+}
