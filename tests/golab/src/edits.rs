@@ -23,9 +23,10 @@ const SKIP: &str = " if true { return };";
 const HOLDERS: &str = " golab *golabHolders;";
 
 /// The files that are added, by their paths in Go's sources.
-pub(crate) const ADDED: [(&str, &str); 7] = [
+pub(crate) const ADDED: [(&str, &str); 8] = [
     // Files start in the order of their names, and `rand.go` sets the reader that this replaces.
     ("crypto/rand/with_golab.go", include_str!("../go/added/rand.go")),
+    ("encoding/gob/with_golab.go", include_str!("../go/added/gob.go")),
     ("syscall/golab_linux.go", include_str!("../go/added/syscall.go")),
     ("runtime/golab.go", include_str!("../go/added/scheduler.go")),
     ("runtime/golab_causes.go", include_str!("../go/added/causes.go")),
@@ -104,6 +105,16 @@ pub(crate) const EDITED: &[(&str, &[Edit])] = &[
     // It would start a thread.
     ("os/signal/signal.go", &[Append("func Notify(c chan<- os.Signal, sig ...os.Signal) {", SKIP)]),
     ("testing/testing.go", &[Append("func (c *common) Fail() {", " runtime.GolabEnd(true);")]),
+    (
+        "encoding/gob/decode.go",
+        &[
+            Append(
+                "ut *userTypeInfo) (enginePtr **decEngine, err error) {",
+                " if golabIsWireType(remoteId, ut) { return golabWireEngine, nil };",
+            ),
+            Replace("dec.decodeStruct(*enginePtr,", "state.dec.decodeStruct(*enginePtr,"),
+        ],
+    ),
     // What is in a pool must not depend on the garbage collector.
     ("sync/pool.go", &[Append("func poolCleanup() {", SKIP)]),
     (

@@ -81,7 +81,7 @@ impl<'a> Overlay<'a> {
             build.env("CGO_ENABLED", "1");
         }
         build.args(words);
-        build.args(["-tags=faketime", "-trimpath=false", "-buildvcs=false", "-ldflags=-s -w"]);
+        build.args(["-tags=faketime", "-trimpath=false", "-buildvcs=false", "-ldflags=-w"]);
         build.arg("-overlay").arg(list).arg("-o").arg(&program).arg(format!("./{package}"));
         let output = run(&mut build)?;
         if output.status.success() {

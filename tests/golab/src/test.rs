@@ -23,7 +23,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use lab::cli::{BAD_USE, FAILED, WELL};
 use process::workers::in_order;
 use results::{Ending, Results, Table};
-use runner::{Job, Run, Runner};
+use runner::{Run, Runner};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -128,7 +128,7 @@ fn run_all(
     let seeds = runner.arguments.seeds();
     let count = (seeds.end - seeds.start) as usize;
     let job =
-        |number: usize| Job::new(&tests[number / count], seeds.start + (number % count) as u64);
+        |number: usize| runner.job(&tests[number / count], seeds.start + (number % count) as u64);
     let style = ProgressStyle::with_template("{bar:30} {pos} of {len} runs, {elapsed} {msg}");
     let bar = ProgressBar::new((tests.len() * count) as u64);
     bar.set_style(style.expect("the template is valid"));
@@ -153,9 +153,9 @@ fn run_all(
             Some(Ok(mut run)) if is_wanted(number) => {
                 if let Verdict::Failed(failure) = &mut run.verdict {
                     has_failed = true;
-                    if table.is_new(failure) {
+                    if run.parks > 0 && failure.has_ended && table.is_new(failure) {
                         bar.set_message(format!("{}: looking for a race", job.test.name));
-                        failure.causes.extend(gap::find(runner, job, run.parks, failure));
+                        failure.causes.splice(..0, gap::find(runner, job));
                     }
                 }
                 bar.suspend(|| table.add_run(job, &run)).inspect_err(|_| runner.stop())?;

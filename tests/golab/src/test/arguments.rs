@@ -9,6 +9,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
+const TIMEOUT: &str = "150s";
+
 /// Runs the course's own tests in simulated time, in place of `go test`
 ///
 /// An option may have one dash or two. The exit status is 0 if all tests have passed, 1 if one has
@@ -41,9 +43,9 @@ pub(super) struct Arguments {
     /// Stop at the first failure
     #[arg(long, alias = "fail-fast")]
     pub failfast: bool,
-    /// Fail a run after this much simulated time [default: 10m]
-    #[arg(long, value_name = "TIME", value_parser = parse_time_option)]
-    pub timeout: Option<Duration>,
+    /// Fail a run after this much simulated time. The course allows a test 120s
+    #[arg(long, value_name = "TIME", value_parser = parse_time_option, default_value = TIMEOUT)]
+    pub timeout: Duration,
     /// Keep the files that each failed run has written, in this folder
     #[arg(long, value_name = "FOLDER")]
     pub keep: Option<PathBuf>,
@@ -94,7 +96,9 @@ impl Arguments {
         if self.race {
             words.push("-race".to_string());
         }
-        words.extend(self.timeout.map(|it| format!("-timeout {}ms", it.as_millis())));
+        if parse_time_option(TIMEOUT) != Ok(self.timeout) {
+            words.push(format!("-timeout {}s", self.timeout.as_secs_f64()));
+        }
         words.extend(self.year.map(|it| format!("-year {it}")));
         if let Some(folder) = &self.tests {
             let folder = std::path::absolute(folder).unwrap_or_default();

@@ -1,43 +1,40 @@
 //! Finds the park that a failure needs, which is the gap of its race.
 //!
 //! A run that may have only the first n parks is the same as the full run up to the last of them.
-//! So a binary search finds an n with which the test fails as before, while it passes with one less.
+//! So a search finds an n with which the test fails, while it passes with one park less.
 
-use super::runner::{Job, Run, Runner};
-use super::verdict::{Failure, Verdict};
+use super::runner::{Job, Runner};
+use std::time::Duration;
 
-const PARKED: &str = "golab: parked for ";
-
-/// Returns a line about the parks of a failed run, which had this many.
-pub(super) fn find(
-    runner: &Runner<'_>,
-    job: Job<'_>,
-    parks: u64,
-    failure: &Failure,
-) -> Option<String> {
-    if parks == 0 || failure.has_hung {
+/// Returns a line about the parks of a run that has failed.
+pub(super) fn find(runner: &Runner<'_>, failed: Job<'_>) -> Option<String> {
+    let run = |max_parks, timeout| {
+        runner.run(Job { max_parks, timeout, is_trial: true, ..failed }).ok().flatten()
+    };
+    let unparked = run(0, failed.timeout)?;
+    if unparked.verdict.has_failed() {
         return None;
     }
-    let run = |max_parks| runner.run(Job { max_parks, is_trial: true, ..job }).ok().flatten();
-    let fails = |run: &Run| matches!(run.verdict, Verdict::Failed(_));
-    if fails(&run(0)?) {
-        return None;
-    }
+    // Runs that hang would take most of the time.
+    let timeout = failed.timeout.min(3 * unparked.simulated + Duration::from_secs(10));
+    let (mut passing, mut failing) = (0, run(u64::MAX, timeout)?.parks);
     // The gap is usually among the last parks, so the steps back from the end begin small.
-    let (mut passing, mut failing, mut step) = (0, parks, 4);
-    let mut failed = None;
+    let mut step: u64 = 4;
     while failing - passing > 1 {
         let count = failing - step.min((failing - passing) / 2);
-        let trial = run(count)?;
-        if fails(&trial) {
-            (failing, failed, step) = (count, Some(trial), 4 * step);
+        if run(count, timeout)?.verdict.has_failed() {
+            (failing, step) = (count, step.saturating_mul(16));
         } else {
             passing = count;
         }
     }
-    let failed = failed.or_else(|| run(failing))?;
-    let park = failed.printed.rsplit_once(PARKED)?.1.lines().next()?;
+    let last = run(failing, failed.timeout)?;
+    if !last.verdict.has_failed() {
+        return None;
+    }
+    let park = last.printed.rsplit_once("golab: parked for ")?.1.lines().next()?;
     Some(format!(
-        "a goroutine was parked for {park}. Without this park and the later ones, the run passes"
+        "a goroutine was parked for {park}\nWith the parks up to this one, the run fails. With \
+         those before it, the run passes."
     ))
 }

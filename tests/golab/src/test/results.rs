@@ -166,7 +166,10 @@ impl<'a> Table<'a> {
             items.push(format!("seed {}: {}", job.seed, failure.message));
             items.extend(failure.causes.iter().map(|it| format!("- {}", it.replace('\n', "\n  "))));
         } else if self.details.is_empty() {
-            items.push(format!("seed {}: as in {}", job.seed, self.known[&failure.kind]));
+            items.push(format!(
+                "seed {}: the same reason as in {}",
+                job.seed, self.known[&failure.kind]
+            ));
         } else {
             return Ok(());
         }

@@ -32,9 +32,6 @@ const MEASURED: [&str; 4] = ["Speed", "Count", "RPCBytes", "Mem"];
 
 const LONGEST_PARK: Duration = Duration::from_millis(10);
 
-/// As in `go test`.
-const TIMEOUT: Duration = Duration::from_secs(600);
-
 /// A process that takes this much CPU time without progress is in an endless loop.
 const STALL_CPU: Duration = Duration::from_secs(5);
 
@@ -56,14 +53,10 @@ pub(super) struct Job<'a> {
     pub seed: u64,
     /// No goroutine is parked after this many parks.
     pub max_parks: u64,
+    /// In simulated time.
+    pub timeout: Duration,
     /// Whether the run only explains another one. It then shows its parks, and keeps no files.
     pub is_trial: bool,
-}
-
-impl<'a> Job<'a> {
-    pub(super) fn new(test: &'a Test, seed: u64) -> Self {
-        Self { test, seed, max_parks: u64::MAX, is_trial: false }
-    }
 }
 
 pub(super) struct Run {
@@ -96,6 +89,10 @@ impl<'a> Runner<'a> {
         Self { course, arguments, scratch, began: Stopwatch::now(), is_stopped: false.into() }
     }
 
+    pub(super) fn job<'t>(&self, test: &'t Test, seed: u64) -> Job<'t> {
+        Job { test, seed, max_parks: u64::MAX, timeout: self.arguments.timeout, is_trial: false }
+    }
+
     /// Ends all runs, and begins no more.
     pub(super) fn stop(&self) {
         self.is_stopped.store(true, Relaxed);
@@ -124,7 +121,7 @@ impl<'a> Runner<'a> {
         };
         let pattern = self.arguments.run.split('/').next().unwrap_or_default();
         let words = [format!("-test.list={}", if pattern.is_empty() { "." } else { pattern })];
-        let Some(ended) = self.execute(Job::new(&test(""), 0), &words)? else {
+        let Some(ended) = self.execute(self.job(&test(""), 0), &words)? else {
             return Ok(Vec::new());
         };
         if let Some(why) = verdict::of_start(&ended.printed, ended.end, &self.course.sources) {
@@ -140,7 +137,7 @@ impl<'a> Runner<'a> {
         let subtests = self.arguments.run.find('/').map_or("", |at| &self.arguments.run[at..]);
         let words = [
             format!("-test.run=^{name}${subtests}"),
-            format!("-test.timeout={}ms", self.arguments.timeout.unwrap_or(TIMEOUT).as_millis()),
+            format!("-test.timeout={}ms", job.timeout.as_millis()),
             "-test.paniconexit0".to_string(),
             "-test.v".to_string(),
         ];

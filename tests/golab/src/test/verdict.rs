@@ -41,7 +41,9 @@ pub(super) struct Failure {
     pub message: String,
     /// What golab has seen that may explain it.
     pub causes: Vec<String>,
-    pub has_hung: bool,
+    /// Whether the process has ended by itself, if only at the timeout.
+    pub has_ended: bool,
+    has_timed_out: bool,
     /// What is equal for failures with the same reason.
     pub kind: String,
 }
@@ -58,8 +60,12 @@ impl Verdict {
         }
     }
 
+    pub(super) fn has_failed(&self) -> bool {
+        matches!(self, Self::Failed(_))
+    }
+
     pub(super) fn has_hung(&self) -> bool {
-        matches!(self, Self::Failed(Failure { has_hung: true, .. }))
+        matches!(self, Self::Failed(it) if it.has_timed_out || !it.has_ended)
     }
 }
 
@@ -95,7 +101,7 @@ fn explain(test: &str, printed: &str, end: End, sources: &Path) -> Failure {
         (_, Some(panic)) if is_panic_first && has_timed_out => {
             let time = panic.lines().next().unwrap_or_default();
             format!(
-                "{time} of simulated time. It waits at{}",
+                "{time} of simulated time (see -timeout). It waits at{}",
                 stacks::calls_in(test, after, sources)
             )
         }
@@ -117,7 +123,6 @@ fn explain(test: &str, printed: &str, end: End, sources: &Path) -> Failure {
             limit.as_secs()
         ),
     };
-    let has_hung = has_timed_out || !matches!(end, End::Exited(_));
     let dump = if at_failure.is_empty() { after } else { at_failure };
     let mut causes = Vec::from_iter(stacks::unreturned(dump, sources));
     causes.extend(dump.lines().filter_map(|it| it.strip_prefix("golab: hint: ")).map(String::from));
@@ -129,7 +134,8 @@ fn explain(test: &str, printed: &str, end: End, sources: &Path) -> Failure {
         .filter(|it| it.starts_with("labgob warning") || it.starts_with("labgob error"))
         .collect();
     causes.extend(warnings.into_iter().take(MAX_LINES).map(|it| format!("{it:.300}")));
-    let reason = causes.first().unwrap_or(&message).lines().take(3).collect::<String>();
+    let reason = causes.first().unwrap_or(&message).lines();
+    let reason: String = reason.take(if has_timed_out { 1 } else { 2 }).collect();
     let kind = reason.replace(|it: char| it.is_ascii_digit(), "");
     if has_timed_out && causes.is_empty() {
         causes.push(format!(
@@ -137,7 +143,7 @@ fn explain(test: &str, printed: &str, end: End, sources: &Path) -> Failure {
             stacks::waiting(dump, sources).join("\n  ")
         ));
     }
-    Failure { message, causes, has_hung, kind }
+    Failure { message, causes, has_ended: matches!(end, End::Exited(_)), has_timed_out, kind }
 }
 
 /// Returns the last line, with those that belong to it. Only these begin with eight spaces.
