@@ -282,13 +282,20 @@ impl RaftLab {
             if self.poll(20, 2_000, || self.is_agreed(id.index.get(), command, expected)).await {
                 return Ok(id.index.get());
             }
+            if retry == Retry::Yes {
+                continue;
+            }
+            let accepted =
+                format!("n{server} accepted the command {} as entry {id}", command.escape_ascii());
+            let count = self.n_committed(id.index.get());
             ensure!(
-                retry == Retry::Yes,
+                count < expected,
                 NoProgress::Agreement,
-                "n{server} accepted the command {} as entry {id}, but {} servers applied it within \
-                 2 s instead of {expected}",
-                command.escape_ascii(),
-                self.n_committed(id.index.get())
+                "{accepted}, but no server applied it at that index"
+            );
+            fail!(
+                NoProgress::Agreement,
+                "{accepted}, but {count} servers applied it within 2 s instead of {expected}"
             );
         }
         fail!(
