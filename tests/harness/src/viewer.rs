@@ -113,6 +113,7 @@ pub(crate) fn page<'a>(
         calls: calls.collect(),
         states: states.changes.iter().map(server_state).collect(),
         commands: &states.commands,
+        is_opaque: states.is_opaque,
         ..Page::default()
     }
 }

@@ -86,6 +86,9 @@ pub struct Page<'a> {
     pub states: Vec<ServerState>,
     /// The commands in the servers' logs. [`LogChange::entries`] refers to them.
     pub commands: &'a [String],
+    /// Whether `states` tell only terms, leaders and applied commands. The page then shows no
+    /// votes, candidates or commit indexes.
+    pub is_opaque: bool,
 }
 
 /// A node's lane in the timeline.

@@ -105,6 +105,8 @@ pub struct StateHistory {
     pub commands: Vec<String>,
     /// All operations of clients.
     pub calls: Vec<ClientCall>,
+    /// Whether the states tell only terms, leaders and applied commands, as for a solution in Go.
+    pub is_opaque: bool,
 }
 
 /// Records the [`StateHistory`] of a run.

@@ -133,8 +133,9 @@ function showServers() {
       element("button", { "aria-label": "Later entries", click: scroll(room - 2) }, "›"),
     );
   }
-  head.append(element("span", { class: "note" },
-    "filled: committed · dashed: not committed · underlined: applied · outlined: new in this step"));
+  const key = run.opaque ? "the applied entries, with their terms · ?: applied as part of a snapshot"
+    : "filled: committed · dashed: not committed · underlined: applied";
+  if (showsLogs) head.append(element("span", { class: "note" }, `${key} · outlined: new in this step`));
   const indexes = element("div", { class: "cells" });
   for (let index = low; index <= end; index++) {
     indexes.append(element("span", { class: "cell index" }, index < 1000 || index % 2 ? String(index) : ""));
@@ -161,11 +162,15 @@ function serverRow({ lane, state }, low, end, event) {
     element("span", {
       class: "chip", title: down ? "down" : ROLES[state.role],
       style: down ? null : `background:${termColour(state.term)};color:${termTextColour(state.term)}`,
-    }, `${down ? "down" : ROLE_LETTERS[state.role] || "F"} t${state.term}`),
-    field("vote", state.vote === NONE ? "no vote" : `vote n${state.vote}`, "vote"),
-    field("commit", `commit ${state.commit}`, "count"),
-    field("applied", `applied ${state.applied}`, "count"),
+    }, `${down ? "down" : ROLE_LETTERS[state.role] || (run.opaque ? "" : "F")} t${state.term}`),
   );
+  if (!run.opaque) {
+    status.append(
+      field("vote", state.vote === NONE ? "no vote" : `vote n${state.vote}`, "vote"),
+      field("commit", `commit ${state.commit}`, "count"),
+    );
+  }
+  if (showsLogs) status.append(field("applied", `applied ${state.applied}`, "count"));
   const cells = element("div", { class: "cells" });
   const entries = logFrom(state, low);
   const changed = isNew && state.log ? state.log.from : Infinity;
@@ -252,6 +257,7 @@ function showLegend() {
     return element("span", {}, canvas, text);
   };
   const hasStates = run.states.length > 0;
+  const roles = run.opaque ? [2, 0] : [2, 1, 0];
   const arrow = (style) => (cx) => drawArrow(cx, [0, 8, style.isLost ? 28 : 32, 8], style);
   byId("legend").replaceChildren(
     sample("delivered", arrow({})),
@@ -260,12 +266,10 @@ function showLegend() {
     sample("duplicated", arrow({ isDuplicated: true })),
     ...["down", "paused", "cut_off", "partitioned"].map((fault) =>
       sample(FAULTS[fault].text, (cx) => fillFault(cx, fault, 0, 0, 34, 16))),
-    ...(hasStates ? [
-      sample("committed", (cx) => triangle(cx, 24, 5)),
-      sample("applied", (cx) => dot(cx, 24, 8)),
-    ] : []),
+    ...(hasStates && !run.opaque ? [sample("committed", (cx) => triangle(cx, 24, 5))] : []),
+    ...(hasStates && showsLogs ? [sample("applied", (cx) => dot(cx, 24, 8))] : []),
     sample("many messages: arrived, lost", drawSampleBars),
-    ...(hasStates ? [2, 1, 0] : []).map((role) => sample(ROLES[role], (cx) => {
+    ...(hasStates ? roles : []).map((role) => sample(ROLES[role], (cx) => {
       drawRole(cx, role, 3 - role, 0, 8, 34);
       if (role === 2) label(cx, "L t1", 6, 8.5, { size: 10, weight: 650, colour: termTextColour(1) });
     })),

@@ -361,7 +361,7 @@ function drawProgress(cx, { states, y }) {
   const style = { size: 10, halo: true };
   marks.forEach(({ px, commits, applies, upTo }, position) => {
     cx.fillStyle = colours.ink;
-    if (commits) triangle(cx, px, y + 10);
+    if (commits && !run.opaque) triangle(cx, px, y + 10);
     if (applies) dot(cx, px, y + 19);
     const room = (marks[position + 1]?.px ?? Infinity) - px - 12;
     if (widthOf(cx, upTo, style) <= room) label(cx, upTo, px + 6, y + 14, style);

@@ -1,6 +1,6 @@
 // The state of each server at any moment, from its recorded changes.
 
-const ROLES = ["follower", "candidate", "leader"];
+const ROLES = [run.opaque ? "not leader" : "follower", "candidate", "leader"];
 const ROLE_LETTERS = ["", "C", "L"];
 
 for (const [event, fields, log] of run.states) {
@@ -12,6 +12,9 @@ for (const [event, fields, log] of run.states) {
     snapshot, snapshotTerm, last, log: log && { from: log[0], entries: log[1] },
   });
 }
+
+// An opaque service doesn't even tell what it has applied.
+const showsLogs = !run.opaque || run.commands.length > 0;
 
 // `lane.terms`: periods in which a server is up and keeps its role and term.
 for (const lane of lanes) {
@@ -86,13 +89,16 @@ function describeChanges(before, after) {
   const nodeText = (node) => (node === NONE ? "none" : `n${node}`);
   compare("role", "role", (role) => ROLES[role]);
   compare("term", "term");
-  compare("vote", "vote", nodeText);
-  compare("leader", "leader", nodeText);
-  compare("commit", "commit");
-  compare("applied", "applied");
+  if (!run.opaque) {
+    compare("vote", "vote", nodeText);
+    compare("leader", "leader", nodeText);
+    compare("commit", "commit");
+  }
+  if (showsLogs) compare("applied", "applied");
   if (before && after.applied > before.applied) {
     texts.push(...commandTexts(after, before.applied + 1, after.applied));
   }
+  if (run.opaque) return texts;
   compare("snapshot up to", "snapshot");
   if (after.log) {
     const { from, entries } = after.log;
