@@ -14,5 +14,6 @@ properties! {
         SlowRepair = "tests that logs are repaired as fast as lab 2 demands",
         Figure2 = "tests a rule of figure 2 that only makes elections faster",
         Repeats = "passes, but fails if requests also arrive twice, or after their Call returned",
+        NewTerm = "passes, but the term changed although nothing failed; the course warns of that",
     }
 }

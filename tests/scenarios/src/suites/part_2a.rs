@@ -2,7 +2,7 @@
 
 use super::background::{connect, disconnect};
 use super::scenarios;
-use harness::property::{NoProgress, Rule};
+use harness::property::{NoProgress, Rule, Skipped};
 use harness::raft_cluster::{RaftCluster, RaftLab};
 use harness::{Outcome, ensure};
 
@@ -26,12 +26,10 @@ async fn initial_election_2a(lab: RaftLab) -> Outcome {
     lab.sleep_ms(2_000).await;
     // The Go suite only warns here, but on a reliable network there is no reason for a new term.
     let later = lab.check_terms()?;
-    ensure!(
-        later == term,
-        NoProgress::StableLeader,
-        "the term changed from {term} to {later}, although nothing failed"
-    );
+    let facts = format!("the term changed from {term} to {later}, although nothing failed");
+    ensure!(later == term || lab.is_opaque(), NoProgress::StableLeader, "{facts}");
     lab.check_one_leader().await?;
+    ensure!(later == term, Skipped::NewTerm, "{facts}");
     Ok(())
 }
 

@@ -59,9 +59,11 @@ async fn basic_agree_2b(lab: RaftLab) -> Outcome {
     Ok(())
 }
 
-/// How many copies of 5,000-byte commands may cross the network in total. The Go suite allows
-/// 200,000 bytes. That is enough for 38 appends, because an append with one such command has 5,210
-/// bytes in the Go suite's codec.
+/// The Go suite's limit for ten commands of 5,000 bytes.
+const MAX_GO_BYTES: u64 = 200_000;
+
+/// How many copies of such commands may cross the network in total. [`MAX_GO_BYTES`] is enough for
+/// 38 appends, because an append with one such command has 5,210 bytes in the Go suite's codec.
 const MAX_CROSSINGS: u64 = 38;
 
 async fn rpc_bytes_2b(lab: RaftLab) -> Outcome {
@@ -72,7 +74,18 @@ async fn rpc_bytes_2b(lab: RaftLab) -> Outcome {
         let index = lab.one(&command, lab.servers(), Retry::No).await?;
         check_index(&lab, index, expected)?;
     }
-    lab.demand_of_lab(Skipped::Traffic, check_crossings(lab.bytes_total() - before))
+    let bytes = lab.bytes_total() - before;
+    let outcome = if lab.is_opaque() { check_go_bytes(bytes) } else { check_crossings(bytes) };
+    lab.demand_of_lab(Skipped::Traffic, outcome)
+}
+
+fn check_go_bytes(bytes: u64) -> Outcome {
+    ensure!(
+        bytes <= MAX_GO_BYTES,
+        TooSlow::RpcBytes,
+        "the servers sent {bytes} bytes for ten commands of 5,000 bytes, more than {MAX_GO_BYTES}"
+    );
+    Ok(())
 }
 
 fn check_crossings(bytes: u64) -> Outcome {

@@ -77,8 +77,15 @@ async fn rejection_4b(lab: ShardLab) -> Outcome {
     // Clients ask a second master, which no group uses. Its configuration has only one group.
     let wrong_master = lab.add_master();
     lab.join(lab.admin_of(wrong_master), &[GIDS[0]]).await?;
-    // The group may also refuse all keys of such clients, or forward them. No reply may be wrong.
-    groups.count_served(wrong_master).await.map(drop)
+    let served = groups.count_served(wrong_master).await?;
+    // In our lab, the group may also refuse all keys of such clients, or forward them.
+    ensure!(
+        served == 5 || !lab.is_opaque(),
+        NoProgress::HalfOfTheShards,
+        "clients with a wrong configuration got {served} of ten keys from one of two groups, not 5; \
+         a group must serve the keys of its own shards, and refuse the others"
+    );
+    Ok(())
 }
 
 async fn join_leave_4b(lab: ShardLab) -> Outcome {
