@@ -4,14 +4,15 @@
 //! latest configuration after each change, and answers invalid changes itself.
 
 use crate::configs::Controller;
+use crate::hints::CHANGED_SKELETON;
 use crate::message::Message;
 use crate::record::Record;
 use crate::remote::{Cx, Remote};
 use harness::node::MasterClerk;
 use harness::property::Rule;
-use harness::{Failure, Outcome};
+use harness::{Failure, Outcome, ensure};
 use labrpc::{Instant, NodeId, Process};
-use shardmaster::{Config, ConfigNum, Gid, Op, Reply};
+use shardmaster::{Config, ConfigNum, Gid, Op, Reply, SHARDS};
 use std::cell::RefMut;
 use std::collections::BTreeMap;
 
@@ -56,7 +57,19 @@ impl Admin {
                 "got a configuration with a negative number or an unknown server",
             )
         };
-        let config = config_of(answer).map_err(invalid)?;
+        let mut config = config_of(answer).map_err(invalid)?;
+        let shards = usize::from(SHARDS);
+        if config.groups.is_empty() {
+            // `Shards` may be a slice, which is empty at first.
+            config.shards.resize(shards, None);
+        }
+        ensure!(
+            config.shards.len() == shards,
+            CHANGED_SKELETON,
+            "got a configuration whose `Shards` has {} items instead of {shards}; keep the \
+             course's `NShards`",
+            config.shards.len()
+        );
         self.controller().learn(&config)?;
         let has_changed = self.controller().changes.remove(&me).is_some();
         self.reply =

@@ -1,10 +1,12 @@
 //! Chooses the scenarios that are fair to the course's rules, and names them as the year does.
 
 use crate::course::Lab;
+use crate::hints::Hints;
 use crate::raft_server::Server;
 use crate::run::{Trial, foreign};
 use crate::services::GoLab;
-use crate::solution::{Program, Schedule, Solution, Source};
+use crate::shown;
+use crate::solution::{Program, Schedule, Solution, Source, needed_labs};
 use harness::internal::note_at_end;
 use harness::node::{Cx, Node};
 use harness::property::{FailureKind, NoProgress, Skipped};
@@ -17,6 +19,7 @@ use raft::Freedom;
 use scenarios::catalogue::Case;
 use scenarios::internal::{is_go_name_in_year, labs_2_to_4, part_in_year};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::mem;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -47,9 +50,26 @@ const UNFAIR: [&str; 16] = [
     "exchange_4x",
 ];
 
-/// The scenarios that measure time or traffic. Their network is as fast as the course's, and no
-/// goroutine is parked.
-const MEASURED: [&str; 4] = ["count_2b", "rpc_bytes_2b", "speed_3a", "speed_3b"];
+/// The scenarios whose Go tests came after 2020, each with that year.
+const NEWER: [(&str, u16); 9] = [
+    ("many_elections_2a", 2021),
+    ("speed_3a", 2021),
+    ("speed_3b", 2021),
+    ("snapshot_all_crash_2d", 2022),
+    ("follower_failure_2b", 2023),
+    ("leader_failure_2b", 2023),
+    ("snapshot_init_2d", 2023),
+    ("minimal_again_4a", 2024),
+    ("rejection_4b", 2024),
+];
+
+/// The [newer](NEWER) scenarios that demand more than earlier years did, and so are left out there.
+const STRICTER: [&str; 3] = ["speed_3a", "speed_3b", "rejection_4b"];
+
+/// The scenarios that measure time or traffic, or compare the servers' terms at one moment. Their
+/// network is as fast as the course's, and no goroutine is parked.
+const MEASURED: [&str; 5] =
+    ["initial_election_2a", "count_2b", "rpc_bytes_2b", "speed_3a", "speed_3b"];
 
 /// The scenarios that stop all clocks, so that a parked goroutine would miss its cue.
 const STEERED: [&str; 6] = [
@@ -63,8 +83,7 @@ const STEERED: [&str; 6] = [
 
 /// The scenarios that fail after an election without a fault. A parked goroutine can cause one in a
 /// correct Raft, if it is parked after it has seen the election timer fire.
-const STABLE: [&str; 6] = [
-    "initial_election_2a",
+const STABLE: [&str; 5] = [
     "basic_agree_2b",
     "follower_failure_2b",
     "leader_failure_2b",
@@ -102,8 +121,17 @@ fn boot_raft(cx: &mut Cx<'_>, peers: &[NodeId], setup: &Setup) -> Node {
     Node::raft(cx, |cx| Server::boot(cx, peers, setup))
 }
 
-/// Returns the cases of a solution, and why others are left out.
-pub(crate) fn cases(solution: &'static Solution) -> (Vec<Case>, Vec<String>) {
+/// The scenarios for a solution.
+#[derive(Default)]
+pub(crate) struct Cases {
+    pub all: Vec<Case>,
+    /// Why scenarios can't run yet, by their names.
+    pub unwritten: BTreeMap<&'static str, String>,
+    /// Why the year has no scenarios for some parts.
+    pub missing: Vec<String>,
+}
+
+pub(crate) fn cases(solution: &'static Solution) -> Cases {
     let (year, no_snapshots) = match &solution.source {
         Source::Go(course) => (course.year, course.obstacle_to_snapshots()),
         Source::Command(_) => (2023, None),
@@ -115,37 +143,59 @@ pub(crate) fn cases(solution: &'static Solution) -> (Vec<Case>, Vec<String>) {
     let base = labs(|| None);
     let extra =
         labs(if no_snapshots.is_some() { || Some(&[Freedom::NoSnapshots]) } else { || Some(&[]) });
-    let (mut cases, mut obstacles) = (Vec::new(), Vec::new());
-    for lab in Lab::ALL {
-        let obstacle = match &solution.source {
-            Source::Go(course) => course.obstacle(lab),
+    let mut cases = Cases::default();
+    for (base, extra) in base.cases().iter().zip(extra.cases()) {
+        let Scenario { name, part, .. } = base.scenario;
+        let lab = Lab::of_part(part);
+        let mut obstacle = match &solution.source {
+            Source::Go(course) => needed_labs(lab).iter().find_map(|it| course.obstacle(*it)),
             Source::Command(_) if lab == Lab::Raft => None,
             Source::Command(_) => break,
         };
-        if let Some(obstacle) = obstacle {
-            obstacles.push(obstacle);
-            // A student can do the shard controller without the key/value service.
-            if lab == Lab::Kv && year < 2025 {
-                continue;
-            }
-            break;
+        let mut is_missing = false;
+        if let Source::Go(course) = &solution.source
+            && year >= 2025
+            && lab != Lab::Raft
+        {
+            (obstacle, is_missing) = (course.obstacle(lab), true);
+        } else if (part == "2d" || name == "stale_snapshot_2x") && obstacle.is_none() {
+            (obstacle, is_missing) = (no_snapshots.map(str::to_string), year == 2020);
         }
-        for (base, extra) in base.cases().iter().zip(extra.cases()) {
-            let Scenario { name, part, .. } = base.scenario;
-            let lacks_snapshots =
-                no_snapshots.is_some() && (part == "2d" || name == "stale_snapshot_2x");
-            if Lab::of_part(part) == lab && !UNFAIR.contains(&name) && !lacks_snapshots {
-                let case = if part == "2x" { extra } else { base };
-                let mut case = wrap(case.clone(), solution, year);
-                case.default_part = part;
-                cases.push(case);
-            }
-        }
-        if lab == Lab::Raft {
-            obstacles.extend(no_snapshots.map(str::to_string));
+        if is_missing {
+            cases.missing.extend(obstacle);
+            cases.missing.dedup();
+        } else if is_fair(name, year) {
+            let mut case = wrap(if part == "2x" { extra } else { base }.clone(), solution, year);
+            case.default_part = part;
+            cases.unwritten.extend(obstacle.map(|why| (case.name(), why)));
+            cases.all.push(case);
         }
     }
-    (cases, obstacles)
+    cases
+}
+
+fn is_fair(scenario: &str, year: u16) -> bool {
+    let is_too_strict = STRICTER.contains(&scenario) && is_newer(scenario, year);
+    !is_too_strict && !UNFAIR.contains(&scenario)
+}
+
+fn is_newer(scenario: &str, year: u16) -> bool {
+    NEWER.iter().any(|(name, first)| *name == scenario && year < *first)
+}
+
+/// Returns the name of a scenario's Go test in a year, if that year has the test.
+fn go_test(scenario: &Scenario, year: u16) -> Option<&'static str> {
+    if is_newer(scenario.name, year) {
+        return None;
+    }
+    let mut names = scenario.go.iter().copied().filter(|it| is_go_name_in_year(scenario, it, year));
+    let has_part = |name: &&str| name.ends_with(['A', 'B', 'C', 'D']);
+    match (scenario.name, scenario.part) {
+        ("concurrent3_4b", _) if year == 2020 => Some("TestChallenge1Concurrent"),
+        // The controller's tests have never had their part in their names.
+        (_, "4a") => names.find(|it| !has_part(it)),
+        _ => names.clone().find(has_part).or(names.next()),
+    }
 }
 
 /// Returns a scenario with the part and the Go tests of a year.
@@ -159,13 +209,13 @@ fn renamed(scenario: Scenario, year: u16) -> Scenario {
     let extra = if year < 2024 { scenario.part } else { later };
     let part = part_in_year(&scenario, year).unwrap_or(extra);
     let stem = scenario.name.strip_suffix(scenario.part).unwrap_or(scenario.name);
-    let mut go = scenario.go.to_vec();
-    go.retain(|name| is_go_name_in_year(&scenario, name, year));
+    let go = Vec::from_iter(go_test(&scenario, year));
     Scenario { name: format!("{stem}{part}").leak(), part, go: go.leak(), ..scenario }
 }
 
 fn wrap(case: Case, solution: &'static Solution, year: u16) -> Case {
-    let (scenario, config) = (renamed(case.scenario, year), case.config());
+    let scenario = renamed(case.scenario, year);
+    let config = serde_json::json!({ "servers": scenario.servers });
     let run =
         move |seed, options: &Options| Report { scenario, ..run(&case, solution, seed, options) };
     Case::new(scenario, Arc::new(move |_| config.clone()), Arc::new(run))
@@ -200,7 +250,8 @@ fn schedule(scenario: &str, seed: u64) -> Schedule {
     let is_unparked = [&MEASURED[..], &STEERED, &STABLE].iter().any(|it| it.contains(&scenario));
     let of_seed = PARK_ONE_IN[seed as usize % PARK_ONE_IN.len()];
     let park_one_in = if is_unparked { 0 } else { of_seed };
-    Schedule { park_one_in, may_stall: park_one_in > 0 && STALLED.contains(&scenario) }
+    let may_stall = park_one_in > 0 && STALLED.contains(&scenario);
+    Schedule { park_one_in, may_stall }
 }
 
 fn run_once(
@@ -230,6 +281,8 @@ fn run_once(
         call_timeout: call_timeout(part),
         cpu: Cell::default(),
         waiting: RefCell::default(),
+        hints: Hints::default(),
+        killed: RefCell::new(Ok(())),
     });
     let mut report = trial.during(|| case.run(seed, options));
     report.cpu += trial.cpu.get();
@@ -242,12 +295,15 @@ fn run_once(
         report.outcome = Ok(());
         report.events.insert(Skipped::NotReached.name(), 1);
     }
-    if let Err(failure) = &mut report.outcome
-        && failure.kind() == FailureKind::NoProgress
-        && failure.property != ENDLESS
-    {
-        failure.facts += &trial.waiting.take();
+    if let Err(failure) = &mut report.outcome {
+        trial.hints.explain(failure, &report.trace);
+        if failure.kind() == FailureKind::NoProgress && failure.property != ENDLESS {
+            failure.facts += &trial.waiting.take();
+        }
+    } else {
+        report.outcome = trial.killed.replace(Ok(()));
     }
+    shown::adapt(&mut report);
     report
 }
 
@@ -259,7 +315,9 @@ mod tests {
     fn the_lists_name_scenarios() {
         let (kv, store) = (foreign().kv::<GoLab>(), foreign().store::<GoLab>());
         let labs = labs_2_to_4(foreign().raft(boot_raft, || None), kv, store);
-        for name in [&UNFAIR[..], &MEASURED, &STEERED, &STABLE, &STALLED].concat() {
+        for name in
+            [&UNFAIR[..], &MEASURED, &STEERED, &STABLE, &STALLED, &NEWER.map(|it| it.0)].concat()
+        {
             assert!(labs.cases().iter().any(|case| case.name() == name), "{name}");
         }
     }

@@ -3,6 +3,8 @@
 //! The facts of its failures begin with a verb, because the caller adds the node's name.
 
 use crate::record::Record;
+use crate::results::wait_for_signal;
+use crate::shown::is_of_scheduler;
 use crate::stacks;
 use ::process::child::wait;
 use harness::panics::PANIC;
@@ -14,6 +16,7 @@ use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{self, Command};
 use std::time::Duration;
@@ -161,6 +164,13 @@ impl Child {
         self.exchange(time, event).map_err(|error| self.explain(&error))
     }
 
+    /// Returns the stacks of all goroutines.
+    pub(crate) fn stacks(&mut self) -> String {
+        let answers = self.step(0, &Record::new("stacks")).unwrap_or_default();
+        let dump = answers.first().and_then(|it| it.bytes(0).ok());
+        String::from_utf8_lossy(dump.unwrap_or_default()).into_owned()
+    }
+
     fn exchange(&mut self, time: u64, event: &Record) -> io::Result<Vec<Record>> {
         event.write(time, &mut self.buffer);
         let connection = self.input.get_mut();
@@ -202,7 +212,7 @@ impl Child {
         } else if let Some(panic) = stacks::panic(&printed, &self.sources) {
             Failure::new(PANIC, format!("panics: {panic}"))
         } else {
-            let lines: Vec<&str> = printed.lines().collect();
+            let lines: Vec<&str> = printed.lines().filter(|it| !is_of_scheduler(it)).collect();
             let last = lines[lines.len().saturating_sub(6)..].join("\n");
             Failure::new(PANIC, format!("has ended ({status}). Its last output:\n{last:.2000}"))
         }
@@ -213,7 +223,13 @@ impl Child {
         self.final_cpu = Some(self.cpu_time());
         let _ = wait(&mut self.process, END_TIMEOUT, || None);
         match self.process.try_wait() {
-            Ok(Some(status)) => status.to_string(),
+            Ok(Some(status)) => {
+                let to_end = [Signal::INT, Signal::TERM, Signal::HUP];
+                if to_end.iter().any(|it| status.signal() == Some(it.as_raw())) {
+                    wait_for_signal();
+                }
+                status.to_string()
+            }
             _ => "it has closed its output".to_string(),
         }
     }

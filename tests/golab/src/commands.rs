@@ -5,7 +5,7 @@
 
 use crate::gob;
 use raft::LogId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Separates a command from the number that makes it unique. No script has it in a command.
 const SEPARATOR: u8 = b'~';
@@ -14,6 +14,8 @@ const SEPARATOR: u8 = b'~';
 pub(crate) struct Commands {
     /// Each command that a leader has accepted, with its place.
     accepted: BTreeMap<Vec<u8>, LogId>,
+    /// The commands whose `Start` didn't return in time. They may be in a log twice.
+    pub unanswered: BTreeSet<Vec<u8>>,
 }
 
 impl Commands {

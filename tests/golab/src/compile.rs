@@ -1,8 +1,11 @@
 //! Compiles a lab with the driver that connects it to the simulator.
 
-use crate::course::{Course, Lab, files_in};
+use crate::course::{Course, Lab, files_in, is_tester};
+use crate::edits::Edit;
 use crate::overlay::Overlay;
+use crate::results::wait_for_signal;
 use crate::syntax::{File, Method, Type, go_files, read_source};
+use crate::toolchain::Toolchain;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
@@ -36,13 +39,17 @@ pub(crate) fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathB
     change_solution(course, lab, &mut overlay)?;
     change_labrpc(course, &mut overlay)?;
     change_persister(course, &mut overlay)?;
+    change_generators(course, &mut overlay)?;
     add_driver(course, lab, &mut overlay)?;
     let built = overlay.build(package, &["build", "-race=false"], DRIVER)?;
-    built.map_err(|message| explain(package, &message))
+    built.map_err(|message| explain(course, package, &message))
 }
 
 /// Adds the cause to Go's message about a failed build.
-fn explain(package: &str, message: &str) -> String {
+fn explain(course: &Course, package: &str, message: &str) -> String {
+    if message.is_empty() || message.contains("signal: ") {
+        wait_for_signal();
+    }
     // Go compiles the driver only if the solution has no error.
     if let Some((before, errors)) = message.split_once(&format!("{DRIVER}\n"))
         && before.lines().last().is_some_and(|it| it.starts_with("# "))
@@ -57,7 +64,21 @@ fn explain(package: &str, message: &str) -> String {
         }
         return text;
     }
-    let hint = if message.contains("undefined: ") { LEFT_OUT } else { "" };
+    let persister = course.persister_package();
+    let mut errors = message.lines().filter(|it| it.contains(".go:")).peekable();
+    let is_in_added = |error: &str| error.starts_with(&format!("{persister}/golab.go:"));
+    if errors.peek().is_some() && errors.all(is_in_added) {
+        let file = course.sources.join(persister).join("persister.go");
+        return restore(&file, "MakePersister(), or no []byte for its state and its snapshot");
+    }
+    let is_left_out = |name: &str| {
+        let testers =
+            course.files.iter().filter(|(path, _)| course.year >= 2025 && is_tester(path));
+        course.tests.iter().chain(testers).any(|(_, file)| file.names.contains(name))
+    };
+    let undefined = message.lines().filter_map(|it| Some(it.split_once("undefined: ")?.1));
+    let mut names = undefined.filter_map(|it| it.split(' ').next()?.rsplit('.').next());
+    let hint = if names.any(is_left_out) { LEFT_OUT } else { "" };
     format!("{package} doesn't compile:\n{message}{hint}")
 }
 
@@ -111,9 +132,40 @@ fn change_persister(course: &Course, overlay: &mut Overlay<'_>) -> Result<(), St
         }
         overlay.put(folder.join("golab_annotate.go"), include_str!("../go/added/annotate.go"))?;
     }
-    let added = include_str!("../go/added/persister.go").replace("package persister", name);
+    let mut added = include_str!("../go/added/persister.go").replace("package persister", name);
+    for (placeholder, usual, reader) in [
+        ("stateField", "raftstate", "ReadRaftState"),
+        ("snapshotField", "snapshot", "ReadSnapshot"),
+    ] {
+        let field = field_read_by(file, reader, usual);
+        let field = field.ok_or_else(|| restore(&path, &format!("field `{usual}`")))?;
+        added = added.replace(placeholder, field);
+    }
     overlay.put(folder.join("golab.go"), &added)?;
     overlay.put(path, &changed)
+}
+
+/// Returns the field of the `Persister` that a method reads, which a student may have renamed.
+fn field_read_by<'a>(file: &'a File, method: &str, usual: &'a str) -> Option<&'a str> {
+    let words: Vec<&str> = file.source.split_whitespace().collect();
+    let is_field = |name: &&str| words.windows(2).any(|it| it == [*name, "[]byte"]);
+    let method = file.methods.iter().find(|it| it.receiver == "Persister" && it.name == method);
+    let body = method.and_then(|it| file.source[it.body_at..].split("\nfunc").next());
+    let selected = body.unwrap_or_default().split('.').skip(1);
+    let mut names =
+        selected.filter_map(|it| it.split(|it: char| !it.is_alphanumeric() && it != '_').next());
+    names.find(is_field).or(file.names.contains(usual).then_some(usual))
+}
+
+/// Gives each process its own seed for a global generator.
+fn change_generators(course: &Course, overlay: &mut Overlay<'_>) -> Result<(), String> {
+    let go = Toolchain::find(&course.sources)?;
+    let folder = go.root.join("src/math/rand");
+    let edit = Edit::Append("func NewSource(seed int64) Source {", " seed = golabSeed(seed);");
+    let source = edit.apply(&read_source(&folder.join("rand.go"))?);
+    let source = source.map_err(|text| go.unknown(&format!("it looks for {text:?} in rand.go")))?;
+    overlay.put(folder.join("rand.go"), &source)?;
+    overlay.put(folder.join("golab.go"), include_str!("../go/added/sources.go"))
 }
 
 /// Makes up for the one process in which the course runs all servers and clerks.

@@ -13,6 +13,7 @@
 //! | `raft_server`, `services`, `admin` | the roles of nodes, as the scenarios see them |
 //! | `remote`, `child`, `record`, `message`, `disk` | a node in another process, and the protocol |
 //! | `run`, `commands`, `configs`, `affinity` | what the nodes of a run share |
+//! | `hints`, `shown`, `kill`, `results` | the end of a run: its causes, its words, and `--json` |
 //! | `gob`, `stacks` | read what Go writes, for the trace and for failures |
 
 #[cfg(not(unix))]
@@ -31,14 +32,18 @@ mod disk;
 mod edits;
 mod folders;
 mod gob;
+mod hints;
+mod kill;
 mod message;
 mod overlay;
 mod program;
 mod raft_server;
 mod record;
 mod remote;
+mod results;
 mod run;
 mod services;
+mod shown;
 mod solution;
 mod stacks;
 mod syntax;

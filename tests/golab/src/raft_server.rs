@@ -7,7 +7,7 @@ use crate::record::Record;
 use crate::remote::{Boot, Cx, Remote};
 use crate::run::Run;
 use harness::node::{LabServer, RaftServer};
-use harness::property::Unsafe;
+use harness::property::{Rule, Unsafe};
 use harness::raft_cluster::{Applier, Setup};
 use harness::simulation::{ApplyRecords, Replica};
 use harness::{Failure, Outcome, ensure};
@@ -15,6 +15,8 @@ use labgob::Bytes;
 use labrpc::{Instant, NodeId, Process};
 use raft::{Index, LogId, NotLeader, Status, View};
 use std::collections::VecDeque;
+use std::fmt::Display;
+use std::rc::Rc;
 use std::time::Duration;
 
 /// The property of a failure if a Raft skips or repeats an entry where the course forbids that.
@@ -48,7 +50,7 @@ impl Server {
         };
         let mut rest = Record::default();
         if let Some(course) = &Run::current().trial.program.course {
-            rest = rest.with(course.has_conditional_install);
+            rest = rest.with(course.has_conditional_install).with(course.year > 2020);
         }
         crate::disk::recover(cx.disk);
         let snapshot = cx.disk.snapshot().to_vec();
@@ -102,11 +104,29 @@ impl Server {
             }
             "started" => {
                 let (command, id) = (bytes(0)?, place(1)?);
+                ensure!(
+                    number(1)? >= 0,
+                    Rule::Index,
+                    "claims to lead, but its `Start` returned index {} for the command {}. A \
+                     leader returns the index of the new entry, and any other server false",
+                    number(1)?,
+                    shown(command)
+                );
                 self.remote.run.commands.borrow_mut().accept(command, id);
                 self.last_started = id;
                 self.started = Some((command.to_vec(), Some(id)));
             }
             "refused" => self.started = Some((bytes(0)?.to_vec(), None)),
+            "invalid" => {
+                let fields = String::from_utf8_lossy(bytes(0)?);
+                cx.note("invalid ApplyMsg", format_args!("it has {fields}"));
+                let hint = format!(
+                    "{} sent a message on applyCh with {fields}. An entry needs CommandValid, and \
+                     a snapshot SnapshotValid",
+                    cx.me
+                );
+                self.remote.run.trial.hints.add("ApplyMsg", hint);
+            }
             "last" => self.last_saved = place(0)?,
             "save" if self.remote.run.trial.program.is_go() => {
                 let last = self.remote.run.commands.borrow().last_in(bytes(0)?);
@@ -119,8 +139,8 @@ impl Server {
     }
 
     fn apply(&mut self, cx: &mut Cx<'_>, index: i64, command: &[u8]) -> Outcome<Vec<Record>> {
-        let shown = command[..command.len().min(60)].escape_ascii();
-        cx.note("applied", format_args!("entry {index}: {shown}"));
+        cx.note("applied", format_args!("entry {index}: {}", shown(command)));
+        self.compare_with_start(cx.me, index, command);
         let next = i64::try_from(self.history.len() + 1).unwrap_or(i64::MAX);
         // The course's tests accept a repeated entry without snapshots, and in 2021 also with them.
         let course = self.remote.run.trial.program.course.as_ref();
@@ -145,6 +165,23 @@ impl Server {
         self.history.push(command.into());
         let is_due = self.every > 0 && (id.index.get() + 1).is_multiple_of(self.every);
         Ok(if is_due { self.snapshot(cx) } else { Vec::new() })
+    }
+
+    /// Adds a hint if a command is applied at another index than `Start` has returned.
+    fn compare_with_start(&self, me: NodeId, index: i64, command: &[u8]) {
+        let (commands, hints) = (self.remote.run.commands.borrow(), &self.remote.run.trial.hints);
+        let Some(promised) = commands.place(command).map(|it| it.index.get()) else { return };
+        let text = shown(command);
+        if u64::try_from(index) != Ok(promised) && !commands.unanswered.contains(command) {
+            let hint = format!(
+                "`Start` returned index {promised} for the command {text}, but {me} applied it at \
+                 index {index}"
+            );
+            hints.add("index", hint);
+        } else if index == 0 {
+            let hint = format!("{me} applied the command {text} at index 0; the first index is 1");
+            hints.add("index", hint);
+        }
     }
 
     /// Returns the place of a command. One that no script has started is a no-op of a leader.
@@ -186,6 +223,10 @@ impl Server {
     }
 }
 
+fn shown(command: &[u8]) -> impl Display {
+    command[..command.len().min(60)].escape_ascii()
+}
+
 impl Process for Server {
     type Message = Message;
 
@@ -209,26 +250,43 @@ impl Process for Server {
 impl RaftServer for Server {
     fn propose(&mut self, cx: &mut Cx<'_>, command: &[u8]) -> Result<LogId, NotLeader> {
         let command = self.remote.run.commands.borrow().unique(command);
+        let (run, me, term) = (Rc::clone(&self.remote.run), cx.me, self.remote.term);
         let mut answers = Some(self.remote.step(cx, &Record::new("start").with_bytes(&*command)));
-        let (mut budget, text) = (START_TIME, command.escape_ascii());
+        let (mut budget, text, mut is_stalled) = (START_TIME, command.escape_ascii(), false);
         self.started = None;
         while let Some(some) = answers {
             // `Start` itself may be the goroutine that stalls. Then messages arrive meanwhile.
             if some.iter().any(|it| it.name == "stalled") {
-                budget = Duration::ZERO;
+                (budget, is_stalled) = (Duration::ZERO, true);
             }
             self.handle(cx, some);
-            match self.started.take_if(|(returned, _)| *returned == command) {
-                Some((_, Some(id))) => {
-                    cx.note("accepted command", format_args!("{id}: \"{text}\""));
-                    return Ok(id);
-                }
-                Some((_, None)) => break,
+            let Some((_, result)) = self.started.take_if(|(returned, _)| *returned == command)
+            else {
                 // A script can't wait, so the server's own time passes until `Start` returns.
-                None => answers = self.remote.skip_to_timer(cx, &mut budget),
+                answers = self.remote.skip_to_timer(cx, &mut budget);
+                continue;
+            };
+            let Some(id) = result else {
+                cx.note("rejected command", format_args!("\"{text}\""));
+                return Err(NotLeader { leader: None });
+            };
+            cx.note("accepted command", format_args!("{id}: \"{text}\""));
+            if self.remote.is_leader && self.remote.term == term && id.term != term {
+                let (wrong, right) = (id.term.get(), term.get());
+                let hint = format!("`Start` of {me} returned term {wrong}, but `GetState` {right}");
+                run.trial.hints.add("term", hint);
             }
+            return Ok(id);
         }
-        cx.note("rejected command", format_args!("\"{text}\""));
+        cx.note("Start hasn't returned", format_args!("\"{text}\""));
+        if !is_stalled && self.remote.is_up() {
+            let hint = format!(
+                "`Start` of {me} hasn't returned within {START_TIME:?}. It must return at once, \
+                 without waiting for other servers"
+            );
+            run.trial.hints.add("Start", hint);
+        }
+        run.commands.borrow_mut().unanswered.insert(command);
         Err(NotLeader { leader: None })
     }
 

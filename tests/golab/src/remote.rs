@@ -3,9 +3,11 @@
 
 use crate::child::{Child, MAX_CPU, broken_protocol};
 use crate::disk;
+use crate::hints::START_UP;
 use crate::message::Message;
 use crate::record::Record;
 use crate::run::Run;
+use crate::shown::{IDLE, STATUS, note_of};
 use crate::stacks;
 use harness::property::NoProgress;
 use harness::{Failure, Outcome};
@@ -29,6 +31,9 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// After this many steps, the CPU time is checked, and what was printed is dropped.
 const STEPS_PER_CHECK: u64 = 1024;
+
+/// A start fails if it is blocked at this many looks in a row. They are a second apart.
+const MAX_LOOKS: u32 = 2;
 
 /// A call that this node has made.
 struct Outgoing {
@@ -63,8 +68,12 @@ pub(crate) struct Remote {
     cluster: NodeId,
     pub term: Term,
     pub is_leader: bool,
+    /// Whether the process has told its term yet.
+    has_status: bool,
     /// Whether the process was told that a later term than its own has had a leader.
     is_outdated: bool,
+    /// How often in a row the function that makes the node was found blocked.
+    blocked_looks: u32,
 }
 
 /// The fields of the event `boot`.
@@ -95,19 +104,20 @@ impl Remote {
             callees: (boot.role == "raft").then(|| boot.peers.to_vec()),
             term: Term::default(),
             is_leader: false,
+            has_status: false,
             is_outdated: false,
+            blocked_looks: 0,
             cluster: if boot.peers.contains(&cx.me) { boot.peers[0] } else { cx.me },
             run,
         };
         let trial = &remote.run.trial;
         let time = origin + cx.now.as_nanos();
-        match trial.program.start(trial.scratch.path(), seed, time, trial.schedule) {
+        let is_traced = remote.run.is_traced;
+        match trial.program.start(trial.scratch.path(), seed, time, trial.schedule, is_traced) {
             Ok(child) => remote.child = Some(Rc::new(RefCell::new(child))),
             Err(why) => remote.run.fail(Failure::new(NoProgress::Script, why)),
         }
-        if remote.run.is_traced
-            && let Some(child) = &remote.child
-        {
+        if let Some(child) = &remote.child {
             remote.run.children.borrow_mut().insert(cx.me, Rc::clone(child));
         }
         disk::recover(cx.disk);
@@ -146,6 +156,10 @@ impl Remote {
         self.end_process();
     }
 
+    pub(crate) fn is_up(&self) -> bool {
+        self.child.is_some()
+    }
+
     fn end_process(&mut self) {
         self.timer = None;
         if let Some(child) = self.child.take() {
@@ -172,20 +186,48 @@ impl Remote {
             // The failure has the stack of a panic, without its addresses.
             let printed = if answers.is_ok() { &printed } else { stacks::before_stacks(&printed) };
             for line in printed.lines().filter(|line| !line.is_empty()) {
-                cx.note("printed", format_args!("{line}"));
+                let (what, detail) = note_of(line);
+                cx.note(what, format_args!("{detail}"));
+                self.run.trial.hints.add_if_of_labgob(line);
             }
         }
         let mut answers = answers?;
         if self.steps == 1 {
             check_version(&answers.remove(0))?;
         }
-        let mut rest = Vec::new();
+        let is_idle = answers.iter().all(|it| it.name == "status" || it.name == "done");
+        let (before, mut rest) = ((self.term, self.is_leader), Vec::new());
         for answer in answers {
-            if !self.on_answer(cx, &answer).map_err(broken_protocol)? {
+            if answer.name == "starting" {
+                self.check_start(cx.me, answer.bytes(0).map_err(broken_protocol)?);
+            } else if !self.on_answer(cx, &answer).map_err(broken_protocol)? {
                 rest.push(answer);
             }
         }
+        if event.name == "wake" && is_idle && before == (self.term, self.is_leader) {
+            cx.note(IDLE, format_args!(""));
+        }
         Ok(rest)
+    }
+
+    /// Looks at the stacks of a node whose start takes long, and ends the run if it is stuck.
+    fn check_start(&mut self, me: NodeId, dump: &[u8]) {
+        let dump = String::from_utf8_lossy(dump);
+        let place = stacks::unreturned(&dump, self.run.trial.program.sources());
+        // The sharded store may ask the controller first, which may be out of reach for long.
+        let Some(place) = place.filter(|it| !it.contains("(*Clerk).Query")) else {
+            self.blocked_looks = 0;
+            return;
+        };
+        self.blocked_looks += 1;
+        if self.blocked_looks == MAX_LOOKS {
+            let place = place.replacen(" hasn't", &format!(" of {me} hasn't"), 1);
+            let facts = format!(
+                "{place}\nThe tests go on only when it has returned. Start each loop with `go`, \
+                 and send on applyCh only from such a goroutine"
+            );
+            self.run.fail(Failure::new(START_UP, facts));
+        }
     }
 
     /// Returns whether the answer is one that all roles have.
@@ -214,8 +256,12 @@ impl Remote {
                     let latest = terms.entry(self.cluster).or_default();
                     *latest = term.max(*latest);
                 }
-                (self.term, self.is_leader) = (term, is_leader);
+                if !self.has_status || (self.term, self.is_leader) != (term, is_leader) {
+                    cx.note(STATUS, format_args!("{} {is_leader}", term.get()));
+                }
+                (self.term, self.is_leader, self.has_status) = (term, is_leader, true);
             }
+            "unsaved" => self.run.trial.hints.add_unsaved_field(&answer.parse::<String>(0)?),
             "done" if answer.fields.is_empty() => self.timer = None,
             "done" => {
                 let at = Instant::from_nanos(answer.parse::<u64>(0)?.saturating_sub(self.origin));

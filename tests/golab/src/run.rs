@@ -5,8 +5,9 @@ use crate::child::Child;
 use crate::commands::Commands;
 use crate::configs::Configs;
 use crate::folders::WorkingFolder;
+use crate::hints::Hints;
+use crate::kill::kill;
 use crate::message::Message;
-use crate::record::Record;
 use crate::solution::{Program, Schedule};
 use crate::stacks;
 use harness::internal::Foreign;
@@ -18,6 +19,7 @@ use raft::Term;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -38,6 +40,9 @@ pub(crate) struct Trial {
     pub cpu: Cell<Duration>,
     /// What the goroutines waited for at the end of the latest run with a trace.
     pub waiting: RefCell<String>,
+    pub hints: Hints,
+    /// The first failure of a `Kill` at the end of a run.
+    pub killed: RefCell<Outcome>,
 }
 
 /// A simulation. An adversary makes many in one trial.
@@ -52,7 +57,7 @@ pub(crate) struct Run {
     pub led_terms: RefCell<BTreeMap<NodeId, Term>>,
     /// The number of processes that were started.
     pub processes: Cell<u64>,
-    /// The processes of the nodes that are up, if the run is traced.
+    /// The processes of the nodes that are up.
     pub children: RefCell<BTreeMap<NodeId, Rc<RefCell<Child>>>>,
     failure: RefCell<Option<Failure>>,
 }
@@ -129,31 +134,39 @@ impl StepObserver for Observer {
 
 impl Drop for Observer {
     fn drop(&mut self) {
-        let run = &self.0;
-        if !run.is_traced || !run.trial.program.is_go() {
-            return;
+        let (trial, children) = (&self.0.trial, self.0.children.take());
+        let Some(course) = &trial.program.course else { return };
+        if self.0.is_traced {
+            trial.waiting.replace(waiting(&children, &course.sources));
         }
-        // Nodes whose goroutines wait at the same places share their lines.
-        let mut groups: Vec<(Vec<String>, Vec<NodeId>)> = Vec::new();
-        for (id, child) in run.children.take() {
-            let answers = child.borrow_mut().step(0, &Record::new("stacks")).unwrap_or_default();
-            let dump =
-                answers.iter().find(|it| it.name == "stacks").and_then(|it| it.bytes(0).ok());
-            let lines = stacks::waiting(
-                &String::from_utf8_lossy(dump.unwrap_or_default()),
-                run.trial.program.sources(),
-            );
-            match groups.iter_mut().find(|(known, _)| *known == lines) {
-                Some((_, ids)) => ids.push(id),
-                None if lines.is_empty() => {}
-                None => groups.push((lines, vec![id])),
+        for (id, child) in children {
+            // A node that still has its process goes on, because a failure is examined.
+            if let Some(child) = Rc::into_inner(child)
+                && course.year <= 2025
+                && trial.killed.borrow().is_ok()
+            {
+                *trial.killed.borrow_mut() = kill(id, &mut child.into_inner(), &course.sources);
             }
         }
-        let mut text = String::new();
-        for (lines, ids) in groups {
-            let names = harness::internal::names(&ids);
-            let _ = write!(text, "\nThe goroutines of {names} wait at:\n  {}", lines.join("\n  "));
-        }
-        run.trial.waiting.replace(text);
     }
+}
+
+/// Describes where the goroutines of the nodes wait.
+fn waiting(children: &BTreeMap<NodeId, Rc<RefCell<Child>>>, sources: &Path) -> String {
+    // Nodes whose goroutines wait at the same places share their lines.
+    let mut groups: Vec<(Vec<String>, Vec<NodeId>)> = Vec::new();
+    for (id, child) in children {
+        let lines = stacks::waiting(&child.borrow_mut().stacks(), sources);
+        match groups.iter_mut().find(|(known, _)| *known == lines) {
+            Some((_, ids)) => ids.push(*id),
+            None if lines.is_empty() => {}
+            None => groups.push((lines, vec![*id])),
+        }
+    }
+    let mut text = String::new();
+    for (lines, ids) in groups {
+        let names = harness::internal::names(&ids);
+        let _ = write!(text, "\nThe goroutines of {names} wait at:\n  {}", lines.join("\n  "));
+    }
+    text
 }

@@ -47,6 +47,17 @@ pub(crate) struct Schedule {
     pub may_stall: bool,
 }
 
+/// Returns the labs whose code a lab uses, the lab itself last. A student can do the shard
+/// controller without the key/value service.
+pub(crate) fn needed_labs(lab: Lab) -> &'static [Lab] {
+    match lab {
+        Lab::Raft => &[Lab::Raft],
+        Lab::Kv => &[Lab::Raft, Lab::Kv],
+        Lab::Controller => &[Lab::Raft, Lab::Controller],
+        Lab::Shards => &[Lab::Raft, Lab::Controller, Lab::Shards],
+    }
+}
+
 impl Solution {
     pub(crate) fn new(source: Source, scratch: &Path) -> Self {
         Self { source, scratch: scratch.to_path_buf(), programs: Default::default() }
@@ -56,7 +67,11 @@ impl Solution {
     pub(crate) fn program(&self, lab: Lab) -> Result<&Program, String> {
         let program = self.programs[lab as usize].get_or_init(|| match &self.source {
             Source::Go(course) => {
-                let path = compile(course, lab, &self.scratch)?;
+                let path = compile(course, lab, &self.scratch).map_err(|why| {
+                    // The error of a lab that this one uses is reported only once.
+                    let mut others = needed_labs(lab).iter().filter(|it| **it != lab);
+                    others.find_map(|it| self.program(*it).err()).unwrap_or(why)
+                })?;
                 let course = Some(course.clone());
                 let program = Program { path, arguments: Vec::new(), course, counts_clerks: false };
                 let counts_clerks = lab != Lab::Raft && program.probe_clerks(lab, &self.scratch)?;
@@ -79,7 +94,7 @@ impl Solution {
                     course: None,
                     counts_clerks: false,
                 };
-                program.start(&self.scratch, 0, EPOCH, Schedule::default())?;
+                program.start(&self.scratch, 0, EPOCH, Schedule::default(), false)?;
                 Ok(program)
             }
         });
@@ -97,18 +112,20 @@ impl Program {
         self.course.as_ref().map_or(&self.path, |it| &it.sources)
     }
 
-    /// Starts a process whose clock shows `time`.
+    /// Starts a process whose clock shows `time`. Printing its parks changes no run.
     pub(crate) fn start(
         &self,
         folder: &Path,
         seed: u64,
         time: u64,
         schedule: Schedule,
+        shows_parks: bool,
     ) -> Result<Child, String> {
         let mut command = Command::new(&self.path);
         command.args(&self.arguments).current_dir(folder);
         if self.is_go() {
             set_variables(&mut command, self.sources(), seed, time, schedule);
+            command.env("GOLAB_SHOW_PARKS", u8::from(shows_parks).to_string());
         }
         Child::start(command, self.sources())
             .map_err(|it| format!("cannot start {}: {it}", self.path.display()))
@@ -122,7 +139,7 @@ impl Program {
         for seed in 1..=4 {
             let time = EPOCH + 1_000 * seed;
             let boot = Record::new("boot").with("probe").with(seed).with(0).with("").with(0);
-            let mut child = self.start(folder.path(), seed, time, Schedule::default())?;
+            let mut child = self.start(folder.path(), seed, time, Schedule::default(), false)?;
             // The scenarios will report a failure.
             processes.push(child.step(time, &boot.with("").with("")).unwrap_or_default());
         }
@@ -165,7 +182,7 @@ pub(crate) fn set_variables(
     command.env("GOLAB_PARK_ONE_IN", schedule.park_one_in.to_string());
     command.env("GOLAB_LONGEST_PARK", "25000000").env("GOLAB_MAX_PARKS", u64::MAX.to_string());
     command.env("GOLAB_MAY_STALL", u8::from(schedule.may_stall).to_string());
-    command.env("GOLAB_SOURCES", sources).env("GOLAB_TESTER", "labgob/\ngolab_driver/");
+    command.env("GOLAB_SOURCES", sources).env("GOLAB_TESTER", "labgob/\nlabrpc/\ngolab_driver/");
     command.env("GOMAXPROCS", "1").env("GOGC", "off").env("GOMEMLIMIT", "off");
     command.env("GODEBUG", GODEBUG).env("GOTRACEBACK", "single").env("TZ", "UTC");
 }

@@ -47,7 +47,7 @@ mod watchdog;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use play::Caller;
-use scenarios::catalogue::{Catalogue, PROGRAM, nearest};
+use scenarios::catalogue::{Catalogue, Origin, PROGRAM, nearest};
 use scenarios::internal::explain_other_year;
 use std::ffi::OsString;
 use std::fmt::Write as _;
@@ -277,9 +277,13 @@ fn dispatch(
             return Ok(WELL);
         }
     };
+    let run = |arguments, console: &mut Console<'_>| match catalogue.origin {
+        Origin::Foreign(solution) => run::foreign::run(catalogue, solution, arguments, console),
+        _ => run::run(catalogue, arguments, caller, console),
+    };
     match &arguments.command {
-        None => run::run(catalogue, &arguments.run, caller, console),
-        Some(Command::Run(it)) => run::run(catalogue, it, caller, console),
+        None => run(&arguments.run, console),
+        Some(Command::Run(it)) => run(it, console),
         Some(Command::Replay(it)) => replay::replay(catalogue, it, caller, console),
         Some(Command::Play(it)) => play::play(catalogue, it, caller, console),
         Some(Command::List(it)) => list::list(catalogue, it, console),

@@ -193,8 +193,20 @@ pub struct Catalogue {
     year: Option<u16>,
 }
 
-/// Compiles what a case needs, or says why it can't.
-pub type Compile = fn(&Case) -> Result<(), String>;
+/// A solution in another language.
+pub trait ForeignSolution: fmt::Debug + Sync {
+    /// Returns why a case is left out, if the code that it tests isn't written yet.
+    fn unwritten(&self, case: &Case) -> Option<&str>;
+
+    /// Compiles what a case needs, or says why it can't.
+    fn compile(&self, case: &Case) -> Result<(), String>;
+
+    /// Learns that the command `run` has left out a case.
+    fn on_left_out(&self, case: &Case, why: &str);
+
+    /// Learns the result of a run, before the command `run` shows it.
+    fn on_run(&self, case: &Case, run: &Report);
+}
 
 /// Where the solutions of a catalogue come from.
 #[derive(Clone, Copy, Debug)]
@@ -204,7 +216,7 @@ pub enum Origin {
     /// They are those of the program `textbook`.
     Textbook,
     /// They are programs in another language.
-    Foreign(Compile),
+    Foreign(&'static dyn ForeignSolution),
 }
 
 impl Catalogue {

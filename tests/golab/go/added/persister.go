@@ -2,6 +2,9 @@
 
 package persister
 
+// GolabKeptFields has the fields that a crash keeps. golab puts in their real names.
+var GolabKeptFields = []string{"stateField", "snapshotField"}
+
 // golabLook is called after the methods of a Persister, because solutions add their own.
 var golabLook = func() {}
 
@@ -9,7 +12,7 @@ var golabLook = func() {}
 // look.
 func GolabPersister(state, snapshot []byte, look func([]byte, []byte)) (*Persister, func()) {
 	ps := MakePersister()
-	ps.raftstate, ps.snapshot = state, snapshot
-	golabLook = func() { look(ps.raftstate, ps.snapshot) }
+	ps.stateField, ps.snapshotField = state, snapshot
+	golabLook = func() { look(ps.stateField, ps.snapshotField) }
 	return ps, golabLook
 }

@@ -5,8 +5,10 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"reflect"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -29,8 +31,8 @@ var (
 	lastCall int
 	// handlers has the methods that other nodes can call, by names such as Raft.RequestVote.
 	handlers = map[string]reflect.Value{}
-	// isServing is false until the function that makes the server has returned.
-	isServing bool
+	// isKilled is true once Kill has been called. All calls fail from then on.
+	isKilled bool
 	// onSilentCall is called at the start of each call to silentNode.
 	onSilentCall func(arguments []byte)
 )
@@ -71,6 +73,9 @@ func encode(value any) []byte {
 }
 
 func call(node int, method string, args, reply any) bool {
+	if isKilled {
+		node = unknownNode
+	}
 	switch node {
 	case silentNode:
 		onSilentCall(encode(args))
@@ -81,6 +86,9 @@ func call(node int, method string, args, reply any) bool {
 	}
 	// Arguments that share memory with the log can change before they are encoded.
 	runtime.GolabInterrupt()
+	if isKilled {
+		return false
+	}
 	lastCall++
 	result := make(chan []byte, 1)
 	waiting[lastCall] = result
@@ -100,28 +108,36 @@ func endCall(number int, reply []byte) {
 	delete(waiting, number)
 }
 
-// serve lets other nodes call the methods of these values that have the form of a handler.
+// serve lets other nodes call the methods of these values that have the form of a handler. Some
+// students have changed labrpc, so that a handler may return an error, as in net/rpc.
 func serve(receivers ...any) {
 	for _, receiver := range receivers {
 		value := reflect.ValueOf(receiver)
 		service := reflect.Indirect(value).Type().Name()
 		for at := range value.NumMethod() {
 			form := value.Method(at).Type()
-			if form.NumIn() == 2 && form.In(1).Kind() == reflect.Pointer && form.NumOut() == 0 {
+			returnsError := form.NumOut() == 1 && form.Out(0) == reflect.TypeFor[error]()
+			hasReply := form.NumIn() == 2 && form.In(1).Kind() == reflect.Pointer
+			if hasReply && (form.NumOut() == 0 || returnsError) {
 				handlers[service+"."+value.Type().Method(at).Name] = value.Method(at)
 			}
 		}
 	}
-	isServing = true
+	if server, ok := receivers[0].(interface{ Kill() }); ok {
+		kill = server.Kill
+	}
+	hasStarted = true
 }
 
 func onRequest(event *record) {
 	number, _, method, encoded := event.number(), event.text(), event.text(), event.bytes()
 	go func() {
-		waitUntil(func() bool { return isServing })
+		waitUntil(func() bool { return hasStarted })
 		handler, exists := handlers[method]
 		if !exists {
-			panic(fmt.Sprintf("there is no handler %s(args, reply *T) without a result", method))
+			names := strings.Join(slices.Sorted(maps.Keys(handlers)), ", ")
+			panic(fmt.Sprintf("there is no handler %s, only these: %s. A handler is an exported "+
+				"method without a result, whose second argument is a pointer", method, names))
 		}
 		args, reply := reflect.New(handler.Type().In(0)), reflect.New(handler.Type().In(1).Elem())
 		// The course's network ignores this error too.

@@ -4,6 +4,8 @@ package main
 
 import (
 	"bytes"
+	"reflect"
+	"slices"
 
 	persister "6.5840/persister"
 )
@@ -25,8 +27,24 @@ var (
 
 func newPersister(start *boot) (ps *persister.Persister) {
 	savedState, savedSnapshot = bytes.Clone(start.state), bytes.Clone(start.snapshot)
-	ps, lookAtPersister = persister.GolabPersister(start.state, start.snapshot, noteSave)
+	state, snapshot := nilIfEmpty(start.state), nilIfEmpty(start.snapshot)
+	ps, lookAtPersister = persister.GolabPersister(state, snapshot, noteSave)
+	form := reflect.TypeOf(ps).Elem()
+	for at := range form.NumField() {
+		field := form.Field(at)
+		if !slices.Contains(persister.GolabKeptFields, field.Name) && field.Type.PkgPath() != "sync" {
+			answer("unsaved", field.Name)
+		}
+	}
 	return ps
+}
+
+// nilIfEmpty returns the field of a new Persister for no contents. A solution may test for nil.
+func nilIfEmpty(contents []byte) []byte {
+	if len(contents) == 0 {
+		return nil
+	}
+	return contents
 }
 
 // noteSave notes the contents of the Persister, if they have changed.

@@ -21,6 +21,7 @@ func init() {
 		skipClerks(start)
 		clerk := controller.MakeClerk(start.peers)
 		perform = func(op *record) []any { return askController(clerk, op) }
+		hasStarted = true
 	}
 }
 

@@ -42,6 +42,7 @@ func init() {
 func bootRaft(start *boot) {
 	applyCh := make(chan raftapi.ApplyMsg)
 	a := &applier{every: start.limit, isConditional: start.rest.text() == "true"}
+	waitsForMake := start.rest.text() == "true"
 	a.snapshots = make(chan snapshot, 1024)
 	events["start"] = func(event *record) {
 		wasStalled := runtime.GolabIsStalled()
@@ -61,11 +62,17 @@ func bootRaft(start *boot) {
 			a.snapshots <- snapshot{}
 		}
 	}
-	go func() {
+	makeRaft := func() {
 		a.raft = raft.Make(start.peers, start.me, newPersister(start), applyCh)
 		getState = a.raft.GetState
 		serve(a.raft)
-	}()
+	}
+	// Since 2021, the course's tester reads applyCh only after Make has returned.
+	if waitsForMake {
+		makeRaft()
+	} else {
+		go makeRaft()
+	}
 	for {
 		// A snapshot must not wait until later entries have been applied.
 		for len(a.snapshots) > 0 {
@@ -108,6 +115,9 @@ func (a *applier) apply(message reflect.Value) {
 		field := message.FieldByName(name)
 		return field.IsValid() && field.Bool()
 	}
+	if isSet("SnapshotValid") && isSet("CommandValid") {
+		answer("invalid", "both CommandValid and SnapshotValid")
+	}
 	if a.every > 0 && isSet("SnapshotValid") {
 		index, state := number("SnapshotIndex"), message.FieldByName("Snapshot").Bytes()
 		type conditional interface{ CondInstallSnapshot(int, int, []byte) bool }
@@ -123,6 +133,8 @@ func (a *applier) apply(message reflect.Value) {
 			a.awaitsSnapshot = true
 			a.takeSnapshot(<-a.snapshots)
 		}
+	} else if !isSet("SnapshotValid") {
+		answer("invalid", "neither CommandValid nor SnapshotValid")
 	}
 }
 

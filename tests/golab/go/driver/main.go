@@ -7,8 +7,11 @@
 package main
 
 import (
+	"maps"
 	"math"
+	"math/rand"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -28,6 +31,15 @@ var events = map[string]func(*record){}
 
 // beforeEvent is called with the name of each event.
 var beforeEvent = func(string) {}
+
+var (
+	// hasStarted is false until the function that makes the server or the clerk has returned.
+	hasStarted bool
+	// nextLook is the time at which the simulator next gets the stacks of such a start.
+	nextLook int
+	// kill is the Kill of the node's server.
+	kill = func() {}
+)
 
 // boot has the fields of the event that starts a node.
 type boot struct {
@@ -56,9 +68,44 @@ func waitUntil(hasStarted func() bool) {
 	}
 }
 
-func onStacks(*record) {
+func stacks() []byte {
 	buffer := make([]byte, 8<<20)
-	answer("stacks", buffer[:runtime.Stack(buffer, true)])
+	return buffer[:runtime.Stack(buffer, true)]
+}
+
+// onKill ends the node as the course's tests do at their end.
+func onKill(*record) {
+	isKilled = true
+	for _, number := range slices.Sorted(maps.Keys(waiting)) {
+		endCall(number, nil)
+	}
+	go func() {
+		kill()
+		answer("killed")
+	}()
+}
+
+// answerDone ends a step with the time of the next one. It reports a start that takes long.
+func answerDone(now int) {
+	next := math.MaxInt
+	if when, exists := runtime.GolabNextTimer(); exists {
+		// A timer is never exact, and a solution may count on that: time.Since(start) > timeout.
+		next = int(when) + int(time.Microsecond)
+	}
+	if !hasStarted {
+		if now >= nextLook {
+			if steps > 1 {
+				answer("starting", stacks())
+			}
+			nextLook = now + int(time.Second)
+		}
+		next = min(next, nextLook)
+	}
+	if next < math.MaxInt {
+		answer("done", next)
+	} else {
+		answer("done")
+	}
 }
 
 // getState is the GetState of the node's Raft, if it has one.
@@ -78,7 +125,7 @@ var (
 // answerStatus reports the term and the role. GetState can block, for example while a goroutine
 // with the lock is parked. Then the status stays as it was.
 func answerStatus() {
-	if getState == nil {
+	if getState == nil || isKilled {
 		return
 	}
 	if !isAsked {
@@ -109,7 +156,8 @@ func askForStatus() {
 func main() {
 	// The garbage collector doesn't run during a step, so an endless loop could take all memory.
 	_ = syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryLimit, Max: memoryLimit})
-	events["boot"], events["stacks"], events["wake"] = onBoot, onStacks, func(*record) {}
+	events["boot"], events["kill"], events["wake"] = onBoot, onKill, func(*record) {}
+	rand.GolabHasStarted = true
 	answer("protocol", 1)
 	for {
 		event := readRecord()
@@ -119,6 +167,13 @@ func main() {
 			runtime.GolabSetOutdated(event.text() == "true")
 			continue
 		}
+		if name == "stacks" {
+			// This isn't a step either, so that a trace doesn't change what Kill does.
+			answer("stacks", stacks())
+			answer("done")
+			flush()
+			continue
+		}
 		steps++
 		runtime.GolabBegin(int64(now))
 		beforeEvent(name)
@@ -126,12 +181,7 @@ func main() {
 		runtime.GolabSettle(false)
 		answerStatus()
 		answerSaves()
-		if when, exists := runtime.GolabNextTimer(); exists {
-			// A timer is never exact, and a solution may count on that: time.Since(start) > timeout.
-			answer("done", int(when)+int(time.Microsecond))
-		} else {
-			answer("done")
-		}
+		answerDone(now)
 		flush()
 		runtime.GolabCollect()
 	}

@@ -20,7 +20,7 @@ func init() {
 	roles["probe"] = probe
 	events["op"] = func(op *record) {
 		go func() {
-			waitUntil(func() bool { return perform != nil })
+			waitUntil(func() bool { return hasStarted })
 			answer("result", perform(op)...)
 		}()
 	}
@@ -130,4 +130,5 @@ func performWith(clerk kvClerk) {
 		}
 		return []any{value}
 	}
+	hasStarted = true
 }

@@ -137,6 +137,6 @@ fn the_files_of_the_overlay_pass_go_vet() {
         done
         exec go "$@""#;
     let path = fake_go(&copy, script);
-    let arguments = "run initial_election_2a one_partition_3a rejection_4b --seeds 1";
+    let arguments = "run initial_election_2a one_partition_3a static_shards_4b --seeds 1";
     golab(copy.path(), &[("PATH", &path)], arguments, 0);
 }

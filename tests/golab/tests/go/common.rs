@@ -73,6 +73,13 @@ pub(crate) fn assert_has(text: &str, parts: &[&str]) {
     }
 }
 
+#[track_caller]
+pub(crate) fn assert_lacks(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(!text.contains(part), "{part:?} is in:\n{text}");
+    }
+}
+
 /// Runs scenarios, none of which may fail or be skipped.
 #[track_caller]
 pub(crate) fn assert_passes(folder: &TempDir, arguments: &str) {

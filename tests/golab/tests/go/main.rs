@@ -1,9 +1,12 @@
 //! Runs the program on the Go solution in `tests/course`, whose mistakes the variable `MISTAKE`
 //! switches on, and on the Raft in Python.
 
+mod causes;
 mod command_line;
 mod common;
 mod layouts;
 mod protocol;
+mod results;
+mod rules;
 mod variants;
 mod verdicts;

@@ -5,13 +5,17 @@ use std::env;
 use std::fs;
 use support::or_skip;
 
-/// Each mistake, scenarios that find it within the default seeds, and parts of the report.
+/// Each mistake, scenarios that find it, and parts of the report. One seed in ten finds `start_gap`.
 const MISTAKES: [(&str, &str, &[&str]); 14] = [
-    ("stale_win", "late_messages_2x restless_links_2x any_order_2x", &["election safety"]),
-    ("start_gap", "any_order_2x", &["any_order_2x failed"]),
-    ("two_appliers", "unreliable_agree_2c", &["apply order"]),
+    (
+        "stale_win",
+        "late_messages_2x restless_links_2x any_order_2x",
+        &["election safety", "countVote"],
+    ),
+    ("start_gap", "any_order_2x --seed-range 10..50", &["any_order_2x failed"]),
+    ("two_appliers", "unreliable_agree_2c", &["apply order", "last parked:", "at raft/apply.go:"]),
     ("snapshot_overtakes", "crash_points_2x", &["apply order"]),
-    ("heartbeat_gap", "persist2_2c", &["persist2_2c failed"]),
+    ("heartbeat_gap", "persist2_2c", &["persist2_2c failed", " ms at raft/leader.go:"]),
     ("late_waiter", "snapshot_size_3b", &["time limit", "rsm/server.go:"]),
     ("forgets_vote", "double_vote_2x", &["election safety", "RequestVote {Term:1 "]),
     ("two_saves", "snapshot_crashes_3x", &["linearizability"]),

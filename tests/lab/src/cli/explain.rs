@@ -22,11 +22,16 @@ const LINE: usize = 240;
 /// Describes the failures of a scenario: the failing seeds for each violated property, and the first failure in detail.
 /// `runs` must be in the order of their seeds. Returns `None` if all runs passed.
 pub(crate) fn failures(catalogue: &Catalogue, case: &Case, runs: &[Report]) -> Option<String> {
-    let failed = || runs.iter().filter_map(|run| Some((run, run.outcome.as_ref().err()?)));
-    let (first, why) = failed().next()?;
+    let (first, why) = runs.iter().find_map(|run| Some((run, run.outcome.as_ref().err()?)))?;
     if why.property == NOT_WRITTEN {
         return Some(format!("{}: {NOT_WRITTEN}: {}\n", case.name(), why.facts));
     }
+    Some(failed_seeds(case, runs) + &details(catalogue, case, first, why))
+}
+
+/// Lists the failing seeds of a scenario for each violated property.
+pub(crate) fn failed_seeds(case: &Case, runs: &[Report]) -> String {
+    let failed = || runs.iter().filter_map(|run| Some((run, run.outcome.as_ref().err()?)));
     let mut by_property: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for (run, failure) in failed() {
         by_property.entry(&failure.property).or_default().push(run.seed);
@@ -41,8 +46,7 @@ pub(crate) fn failures(catalogue: &Catalogue, case: &Case, runs: &[Report]) -> O
         let line = format!("{property}: seed{s} {}", ranges(seeds));
         let _ = writeln!(text, "  {}", wrap(&line, WIDTH - 2, 6));
     }
-    text.push_str(&details(catalogue, case, first, why));
-    Some(text)
+    text
 }
 
 /// Returns a line for each reason for which runs of a scenario were skipped, with their seeds.
@@ -80,7 +84,7 @@ pub(crate) fn ending(outcome: &Outcome) -> String {
 }
 
 /// Describes one failure in detail. Runs the seed again to get the end of its trace.
-fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Failure) -> String {
+pub(crate) fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Failure) -> String {
     let (name, seed) = (case.name(), run.seed);
     let options = Options { trace: Trace::last(KEPT_RECORDS), ..Options::default() };
     // A run in an endless loop would hang again.

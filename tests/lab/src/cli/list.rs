@@ -5,9 +5,10 @@ use super::foreign::is_foreign;
 use super::text::{WIDTH, count, wrap};
 use super::toolkit::{Console, Stop, WELL};
 use clap::Args;
-use scenarios::catalogue::{Case, Catalogue, about_part};
+use scenarios::catalogue::{Case, Catalogue, Origin, about_part};
 use scenarios::points;
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 #[derive(Debug, Args)]
@@ -44,6 +45,12 @@ pub(crate) fn list(
 ) -> Result<u8, Stop> {
     let catalogue = arguments.numbering.apply(arguments.reads.apply(catalogue))?;
     let cases = choose(&catalogue, &arguments.patterns, console)?.cases;
+    if let Origin::Foreign(solution) = catalogue.origin {
+        let reasons: BTreeSet<_> = cases.iter().filter_map(|it| solution.unwritten(it)).collect();
+        for why in reasons {
+            console.say(format_args!("`run` leaves out some of these: {why}."));
+        }
+    }
     if arguments.json {
         let objects: Vec<String> = cases.iter().map(|case| object(case)).collect();
         writeln!(console.out, "[\n{}\n]", objects.join(",\n"))?;

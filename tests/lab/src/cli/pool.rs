@@ -6,6 +6,7 @@ use harness::run::{Options, Report};
 use indicatif::ProgressBar;
 use scenarios::catalogue::Case;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 /// The order in which the seeds of a scenario are run. The results are always in ascending order.
@@ -42,6 +43,25 @@ impl Plan<'_> {
         progress: &Progress,
         mut finished: impl FnMut(&Case, Vec<Report>) -> Result<(), Stop>,
     ) -> Result<(), Stop> {
+        let mut runs = Vec::new();
+        self.run_in_order(fail_fast, progress, |case, run, ends_case| {
+            runs.push(run);
+            if !ends_case {
+                return Ok(());
+            }
+            runs.sort_unstable_by_key(|run| run.seed);
+            progress.suspend(|| finished(case, std::mem::take(&mut runs)))
+        })
+    }
+
+    /// Does what [`run`](Self::run) does, but passes on each run as soon as those before it have
+    /// ended. The last argument of `done` says whether no more runs of the case follow.
+    pub(crate) fn run_in_order(
+        &self,
+        fail_fast: bool,
+        progress: &Progress,
+        mut done: impl FnMut(&Case, Report, bool) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
         let cases: Vec<Case> = self.cases.iter().map(|case| (*case).clone()).collect();
         let (seeds, per_case, order) = (self.seeds.clone(), self.seeds_per_case(), self.order);
         let run_at = move |number: u64| {
@@ -53,62 +73,27 @@ impl Plan<'_> {
             Some(TimedRun::of(cases.get(case)?, seed))
         };
         let threads = self.runs().min(self.jobs as u64) as usize;
-        let mut open: Vec<OpenCase> = self.cases.iter().map(|_| OpenCase::new(per_case)).collect();
-        let mut next_case = 0;
+        let (mut early, mut next) = (BTreeMap::new(), 0);
         progress.wait_for(self.cases.first());
         run_all(threads, &Options::default(), Box::new(run_at), &mut |number, mut run| {
             run.history = Vec::new(); // Thousands of runs may fail, and only `replay` shows a history.
             progress.add(&run);
-            let is_last = is_endless(&run) || (fail_fast && run.outcome.is_err());
-            open[(number / per_case) as usize].add(number % per_case, run, is_last);
-            while let Some((runs, is_last)) = open.get_mut(next_case).and_then(OpenCase::finish) {
-                progress.bar.suspend(|| finished(self.cases[next_case], runs))?;
+            early.insert(number, run);
+            while let Some(run) = early.remove(&next) {
+                let case = (next / per_case) as usize;
+                next += 1;
+                let is_last = is_endless(&run) || (fail_fast && run.outcome.is_err());
+                let ends_case = is_last || next % per_case == 0;
+                done(self.cases[case], run, ends_case)?;
                 if is_last {
                     return Ok(ControlFlow::Break(()));
                 }
-                next_case += 1;
-                progress.wait_for(self.cases.get(next_case));
+                if ends_case {
+                    progress.wait_for(self.cases.get(case + 1));
+                }
             }
             Ok(ControlFlow::Continue(()))
         })
-    }
-}
-
-/// The runs of a case that isn't finished, each with its place in the order of the runs.
-struct OpenCase {
-    runs: Vec<(u64, Report)>,
-    /// How many runs are needed.
-    needed: u64,
-    /// Whether no other case is needed.
-    is_last: bool,
-}
-
-impl OpenCase {
-    fn new(needed: u64) -> Self {
-        Self { runs: Vec::new(), needed, is_last: false }
-    }
-
-    /// Adds a run. If it `is_last`, the runs after it are not needed.
-    fn add(&mut self, place: u64, run: Report, is_last: bool) {
-        self.runs.push((place, run));
-        if is_last {
-            (self.needed, self.is_last) = (self.needed.min(place + 1), true);
-        }
-    }
-
-    /// Returns the needed runs in the order of their seeds, and whether they are the last ones. Returns `None` if some
-    /// are missing.
-    fn finish(&mut self) -> Option<(Vec<Report>, bool)> {
-        let is_needed = |(place, _): &(u64, Report)| *place < self.needed;
-        let is_complete = self.runs.len() as u64 >= self.needed
-            && self.runs.iter().filter(|it| is_needed(it)).count() as u64 == self.needed;
-        if !is_complete {
-            return None;
-        }
-        let runs = std::mem::take(&mut self.runs).into_iter().filter(is_needed);
-        let mut runs: Vec<Report> = runs.map(|(_, run)| run).collect();
-        runs.sort_unstable_by_key(|run| run.seed);
-        Some((runs, self.is_last))
     }
 }
 
@@ -133,6 +118,11 @@ impl Progress {
         }
     }
 
+    /// Hides the bar during a call that prints.
+    pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        self.bar.suspend(print)
+    }
+
     /// Shows the name of the case whose results come next.
     fn wait_for(&self, case: Option<&&Case>) {
         self.bar.set_message(case.map(|case| case.name()).unwrap_or_default());
@@ -149,24 +139,6 @@ impl Drop for Progress {
 mod tests {
     use super::*;
     use scenarios::catalogue::Catalogue;
-
-    #[test]
-    fn a_case_is_finished_when_all_needed_runs_are_there() {
-        let catalogue = Catalogue::reference();
-        let case = &catalogue.cases()[0];
-        let run = |seed| Report::empty(case.scenario, seed);
-        let mut open = OpenCase::new(4);
-        let seeds = |open: &mut OpenCase| {
-            let (runs, is_last) = open.finish()?;
-            Some((runs.iter().map(|run| run.seed).collect::<Vec<_>>(), is_last))
-        };
-        // In descending order, the run of seed 9 comes first.
-        open.add(3, run(6), false);
-        open.add(1, run(8), true);
-        assert_eq!(seeds(&mut open), None);
-        open.add(0, run(9), false);
-        assert_eq!(seeds(&mut open), Some((vec![8, 9], true)));
-    }
 
     #[test]
     fn every_seed_is_run_once() {

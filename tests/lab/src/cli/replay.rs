@@ -84,7 +84,8 @@ pub(crate) fn replay(
     console: &mut Console<'_>,
 ) -> Result<u8, Stop> {
     // `./NAME` selects a folder that has the name of a scenario.
-    if catalogue.resolve_one(&arguments.name).is_err() && Path::new(&arguments.name).is_dir() {
+    let is_folder = Path::new(&arguments.name).is_dir() && !foreign::is_foreign(catalogue);
+    if is_folder && catalogue.resolve_one(&arguments.name).is_err() {
         return recorded::replay(arguments, console);
     }
     if arguments.hide_data {

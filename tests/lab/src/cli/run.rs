@@ -1,5 +1,7 @@
 //! `lab run`: runs scenarios with many seeds on all cores.
 
+pub(super) mod foreign;
+
 use super::arguments::{Numbering, RunMode, SeedOptions, choose};
 use super::grade::Grade;
 use super::parts::PartTable;
@@ -9,11 +11,12 @@ use super::results::ResultsFile;
 use super::text::{count, seeds, stretch, thousands};
 use super::toolkit::{Console, FAILED, Jobs, Stop, WELL};
 use super::verdicts::VerdictTable;
-use super::{DEFAULT_SEEDS, admission, explain, foreign, limits};
+use super::{DEFAULT_SEEDS, admission, explain, limits};
 use clap::Args;
 use harness::run::Report;
 use scenarios::catalogue::{Case, Catalogue, Origin};
 use scenarios::internal::has_outside_raft;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -63,7 +66,6 @@ pub(crate) fn run(
 ) -> Result<u8, Stop> {
     let catalogue = &arguments.numbering.apply(arguments.mode.apply(catalogue))?;
     let cases = &choose(catalogue, &arguments.patterns, console)?.cases;
-    foreign::compile(catalogue, cases)?;
     let range = arguments.seeds.range(DEFAULT_SEEDS);
     let mut json = arguments.json.as_deref().map(ResultsFile::create).transpose()?;
     let plan = Plan { cases, seeds: range, jobs: arguments.jobs.count(), order: Order::Ascending };
@@ -116,7 +118,7 @@ pub(crate) fn run(
         write!(console.out, "\n{text}")?;
     }
     json.map(ResultsFile::finish).transpose()?;
-    let figures = total.figures(plan.seeds_per_case(), elapsed);
+    let figures = total.figures(elapsed);
     let table = if is_of_outsider {
         Some(verdicts.to_string())
     } else {
@@ -268,6 +270,8 @@ fn table_row(name_width: usize, case: &Case, sum: &Sum) -> String {
 #[derive(Default)]
 struct Sum {
     runs: u64,
+    /// The seeds that have run. There may be fewer than planned.
+    seeds: BTreeSet<u64>,
     failed: u64,
     skipped: u64,
     simulated: Duration,
@@ -283,6 +287,7 @@ struct Sum {
 impl Sum {
     fn add(&mut self, run: &Report) {
         self.runs += 1;
+        self.seeds.insert(run.seed);
         self.failed += u64::from(run.outcome.is_err());
         self.skipped += u64::from(run.skipped().is_some());
         self.simulated += run.simulated;
@@ -317,7 +322,7 @@ impl Sum {
         )
     }
 
-    fn figures(&self, seeds: u64, elapsed: Duration) -> String {
+    fn figures(&self, elapsed: Duration) -> String {
         let speed = self.simulated.as_secs_f64() / elapsed.as_secs_f64().max(1e-9);
         #[allow(clippy::cast_sign_loss, reason = "times are not negative")]
         let speed = thousands(speed as u64);
@@ -328,7 +333,7 @@ impl Sum {
             stretch(self.cpu),
         );
         if self.operations > 0 {
-            let per_seed = |number: u64| thousands(number / seeds.max(1));
+            let per_seed = |number: u64| thousands(number / self.seeds.len() as u64);
             let checking = 100.0 * self.checking.as_secs_f64() / self.cpu.as_secs_f64().max(1e-9);
             let _ = write!(
                 text,

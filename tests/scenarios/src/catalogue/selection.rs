@@ -1,7 +1,7 @@
 //! Finds scenarios by name, part, crate or Go test.
 
 use super::years::{is_course_number, is_go_name_in_year, part_in_year};
-use super::{Case, Catalogue};
+use super::{Case, Catalogue, Origin};
 use crate::suites::{Scenario, kvsrv};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,7 +12,8 @@ impl Catalogue {
     ///
     /// A pattern is a part (`2a`), a lab (`2`, which doesn't include `2x`), a crate (`raft`,
     /// which does), the name of a scenario, or the name of a Go test from any year of the course.
-    /// Upper-case and lower-case letters are equivalent.
+    /// Upper-case and lower-case letters are equivalent. For a solution in Go, a piece of a name
+    /// matches too, as in `go test -run`, and so does the path of a package.
     ///
     /// # Errors
     /// If a pattern matches nothing.
@@ -27,7 +28,10 @@ impl Catalogue {
         let (mut chosen, mut notes) = (BTreeSet::new(), Vec::new());
         for pattern in patterns {
             let pattern = pattern.as_ref().trim();
-            let (meant, by_go_name) = self.matches(pattern);
+            let (mut meant, mut by_go_name) = self.matches(pattern);
+            if meant.is_empty() && matches!(self.origin, Origin::Foreign(_)) {
+                (meant, by_go_name) = self.matches_loosely(pattern);
+            }
             if meant.is_empty() {
                 return Err(self.unknown(pattern));
             }
@@ -96,6 +100,24 @@ impl Catalogue {
         let is_of_crate =
             |at: &usize| crate_names(self.cases[*at].default_part).iter().any(is_called);
         ((0..self.cases.len()).filter(is_of_crate).collect(), false)
+    }
+
+    /// Does what [`matches`](Self::matches) does, for a path or for a piece of a name.
+    fn matches_loosely(&self, pattern: &str) -> (Vec<usize>, bool) {
+        if pattern.contains('/') {
+            let package = pattern.trim_end_matches('/').rsplit('/').next();
+            return self.matches(package.unwrap_or_default());
+        }
+        // A part of another year, such as `2`, would match by chance.
+        if pattern.len() < 3 {
+            return (Vec::new(), false);
+        }
+        let piece = pattern.to_lowercase();
+        let has_piece = |at: &usize| {
+            let Scenario { name, go, .. } = self.cases[*at].scenario;
+            name.contains(&piece) || go.iter().any(|it| it.to_lowercase().contains(&piece))
+        };
+        ((0..self.cases.len()).filter(has_piece).collect(), true)
     }
 
     fn unknown(&self, pattern: &str) -> Unknown {
