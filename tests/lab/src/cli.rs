@@ -45,6 +45,7 @@ mod toolkit;
 mod verdicts;
 mod watchdog;
 
+pub use arguments::{DEFAULT_DETERMINISM_SEEDS, DEFAULT_SEEDS};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use play::Caller;
 use scenarios::catalogue::{Catalogue, Origin, PROGRAM, nearest};
@@ -55,12 +56,6 @@ use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 pub use toolkit::{BAD_USE, CLOSED, Console, FAILED, UNDECIDED, WELL};
 use toolkit::{Stop, bad};
-
-/// The number of seeds that `lab run` runs for each scenario by default.
-pub const DEFAULT_SEEDS: u64 = 10;
-
-/// The number of seeds that `lab determinism` runs for each scenario by default.
-pub const DEFAULT_DETERMINISM_SEEDS: u64 = 20;
 
 /// Run the tests of the labs in a deterministic simulation
 ///

@@ -5,7 +5,7 @@ use std::env;
 use std::fs;
 use support::or_skip;
 
-/// Each mistake, scenarios that find it, and parts of the report. One seed in ten finds `start_gap`.
+/// Each mistake, scenarios that find it, and parts of the report. Few seeds find `start_gap`.
 const MISTAKES: [(&str, &str, &[&str]); 14] = [
     (
         "stale_win",

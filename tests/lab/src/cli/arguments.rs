@@ -8,6 +8,12 @@ use scenarios::catalogue::{Catalogue, Selection, Unknown};
 use scenarios::internal::{explain_other_year, part_in_year, with_year};
 use std::ops::Range;
 
+/// The number of seeds that `lab run` runs for each scenario by default.
+pub const DEFAULT_SEEDS: u64 = 10;
+
+/// The number of seeds that `lab determinism` runs for each scenario by default.
+pub const DEFAULT_DETERMINISM_SEEDS: u64 = 20;
+
 /// The options that select seeds. At most one can be given. Without any, each command runs a default number of seeds.
 #[derive(Debug, Args)]
 #[group(id = "which_seeds", multiple = false)]

@@ -3,8 +3,7 @@
 //! The second time, the seeds are run in reverse order and on a different number of threads. So if runs
 //! affect each other through global state, they give different results the second time.
 
-use super::DEFAULT_DETERMINISM_SEEDS;
-use super::arguments::{Numbering, ReadMode, SeedOptions, choose};
+use super::arguments::{DEFAULT_DETERMINISM_SEEDS, Numbering, ReadMode, SeedOptions, choose};
 use super::diff::difference;
 use super::pool::{Order, Plan, Progress};
 use super::text::{WIDTH, count, ranges, seeds, wrap};

@@ -1,7 +1,7 @@
 //! What differs for solutions in another language, which the program `golab` tests.
 
+use super::arguments::{DEFAULT_DETERMINISM_SEEDS, DEFAULT_SEEDS};
 use super::toolkit::{Stop, bad};
-use super::{DEFAULT_DETERMINISM_SEEDS, DEFAULT_SEEDS};
 use clap::{Arg, Command};
 use scenarios::catalogue::{Case, Catalogue, Origin};
 use std::ffi::OsString;

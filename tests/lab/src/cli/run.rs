@@ -2,7 +2,7 @@
 
 pub(super) mod foreign;
 
-use super::arguments::{Numbering, RunMode, SeedOptions, choose};
+use super::arguments::{DEFAULT_SEEDS, Numbering, RunMode, SeedOptions, choose};
 use super::grade::Grade;
 use super::parts::PartTable;
 use super::play::Caller;
@@ -11,7 +11,7 @@ use super::results::ResultsFile;
 use super::text::{count, seeds, stretch, thousands};
 use super::toolkit::{Console, FAILED, Jobs, Stop, WELL};
 use super::verdicts::VerdictTable;
-use super::{DEFAULT_SEEDS, admission, explain, limits};
+use super::{admission, explain, limits};
 use clap::Args;
 use harness::run::Report;
 use scenarios::catalogue::{Case, Catalogue, Origin};

@@ -5,12 +5,12 @@ use super::{
     Arguments, Stopwatch, Sum, print_end, print_head, print_hint, print_left_out, table_head,
     table_row,
 };
-use crate::cli::arguments::choose;
+use crate::cli::arguments::{DEFAULT_SEEDS, choose};
+use crate::cli::explain;
 use crate::cli::parts::PartTable;
 use crate::cli::pool::{Order, Plan, Progress};
 use crate::cli::text::{WIDTH, count, wrap};
 use crate::cli::toolkit::{Console, FAILED, Stop, WELL, bad};
-use crate::cli::{DEFAULT_SEEDS, explain};
 use harness::Failure;
 use harness::panics::PANIC;
 use harness::run::Report;
