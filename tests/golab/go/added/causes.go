@@ -29,7 +29,9 @@ func golabCallers() (calls golabCalls) {
 
 // GolabBeforeLock is called before each attempt to lock, with the place of that attempt.
 func GolabBeforeLock(pc uintptr, lock **GolabLock) {
-	if golabIsInSolution(pc) {
+	if place := golabPlaceOf(pc); place != nil && place.author == golabTester {
+		golabWork()
+	} else if place != nil {
 		golabLockPoint(pc)
 		if *lock == nil {
 			*lock = new(GolabLock)
@@ -84,7 +86,9 @@ func golabEndPark() {
 
 // golabDescribe ends the stack of a goroutine.
 func golabDescribe(gp *g) {
-	golabTellProgress()
+	if getg().m.dying > 0 {
+		golabTellProgress()
+	}
 	if gp.golab.process.isKilled() {
 		print("golab: killed\n")
 	}

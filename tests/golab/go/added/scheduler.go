@@ -213,11 +213,6 @@ func golabPlaceOf(pc uintptr) *golabPlace {
 	return place
 }
 
-func golabIsInSolution(pc uintptr) bool {
-	place := golabPlaceOf(pc)
-	return place != nil && place.author == golabSolution
-}
-
 // GolabPoint is called before each lock and channel operation, with the place of that operation.
 func GolabPoint(pc uintptr) {
 	place := golabPlaceOf(pc)
@@ -318,7 +313,7 @@ func GolabInterrupt() {
 	case golab.isCalm && points <= budget+golabPointsPerStep:
 	case points > budget:
 		timeSleep(golabBusySleep)
-	case golab.parkOneIn > 0 && golabRandom()%golab.parkOneIn == 0:
+	case golab.parkOneIn > 0 && golabRandom()%golabParkOneIn() == 0:
 		golabPark(golab.longestPark >> (golabRandom() % 4))
 	case golab.nready > 0 && golabRandom()%2 == 0:
 		goyield()

@@ -22,8 +22,10 @@ const (
 	golabMeasuredRequest = 0.1e6
 	// Solutions encode their whole log for each operation, so CPU time grows with their square.
 	// Bursts, unlike even pauses, let the operations of different clients overlap.
-	golabOperationsPerWindow  = 10
+	golabOperationsPerWindow  = 5
 	golabChecksPerMillisecond = 1000
+	// With more parks than about this, a busy server would only stand still.
+	golabParksPerWindow = 30
 )
 
 var golabTest struct {
@@ -32,9 +34,11 @@ var golabTest struct {
 	// The goroutine that is in GC. All others wait, and so does the clock.
 	collector guintptr
 	// The goroutine that calls GC when the heap has doubled, while it waits for that.
-	janitor  guintptr
-	requests golabRate
-	checks   uint64
+	janitor          guintptr
+	requests, points golabRate
+	// The locks of the tester.
+	locks  uint64
+	checks uint64
 	// Whether a server has crashed since the last restart, and whether a restart waits for the parks.
 	hasCrashed, isRestarting bool
 	hasFailed                bool
@@ -44,11 +48,13 @@ var golabTest struct {
 type golabRate struct {
 	window int64
 	count  int
+	// The count of the latest earlier window that had events.
+	before int
 }
 
 func (rate *golabRate) add() int {
 	if window := faketime / golabWindow; window != rate.window {
-		*rate = golabRate{window: window}
+		*rate = golabRate{window: window, before: rate.count}
 	}
 	rate.count++
 	return rate.count
@@ -117,6 +123,23 @@ func golabTellProgress() {
 		progress := [2]uint64{uint64(faketime), golab.parks}
 		write1(1, noescape(unsafe.Pointer(&progress)), int32(unsafe.Sizeof(progress)))
 	}
+}
+
+// golabWork is called for each lock of the tester, which may work for long without blocking.
+func golabWork() {
+	golabTest.locks++
+	if golabTest.locks%1024 == 0 {
+		golabTellProgress()
+	}
+}
+
+// golabParkOneIn is called for each point that may park. The busier the servers are, the fewer do.
+func golabParkOneIn() uint64 {
+	if !golabTest.isOn {
+		return golab.parkOneIn
+	}
+	points := max(golabTest.points.add(), golabTest.points.before)
+	return max(golab.parkOneIn, uint64(points/golabParksPerWindow))
 }
 
 // GolabInexact returns how long a sleep really takes. Exact ones would keep the servers in step.

@@ -199,8 +199,10 @@ fn link_daemons(
         let main = format!("golabMain{number}");
         let source = edited(path, &file.source, &edits)?.replace("golabMain", &main);
         let source = source.replace("golabPackage", &format!("{own}_test"));
-        let source =
-            format!("{source}\nfunc init() {{ tester.GolabDaemons[{name:?}] = {main} }}\n");
+        // Go refuses an import that isn't used.
+        let source = format!(
+            "{source}\nfunc init() {{ _, tester.GolabDaemons[{name:?}] = os.Args, {main} }}\n"
+        );
         changes.insert(Path::new(package).join(format!("golab_{name}_test.go")), source);
     }
     Ok(())

@@ -4,6 +4,7 @@
 mod causes;
 mod command_line;
 mod common;
+mod course_tests;
 mod layouts;
 mod protocol;
 mod results;

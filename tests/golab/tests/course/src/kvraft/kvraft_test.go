@@ -29,7 +29,7 @@ func appendAndCheck(ck *Clerk, key string, end time.Time) error {
 func TestPartitions(t *testing.T) {
 	net := labrpc.MakeNetwork(servers, true)
 	for id := range servers {
-		server := net.Replace(id)
+		server := net.DeleteServer(id)
 		kv := StartKVServer(net.Ends(server), id, raft.MakePersister(), 1000)
 		defer kv.Kill()
 		net.Serve(server, map[string]any{"KVServer": kv, "Raft": kv.rf})

@@ -1,5 +1,5 @@
-// Package labrpc stands in for the course's package of this name. Its network runs in real time and
-// serves only `go test`: golab replaces Call.
+// Package labrpc stands in for the course's package of this name. Its network serves `go test` and
+// `golab test`, which needs the names of three methods. `golab run` replaces Call.
 package labrpc
 
 import (
@@ -40,8 +40,8 @@ func MakeNetwork(servers int, unreliable bool) *Network {
 	return net
 }
 
-// Replace disables the ends of a server's previous run, and returns its next run.
-func (net *Network) Replace(id int) *Server {
+// DeleteServer disables the ends of a server's previous run, and returns its next run.
+func (net *Network) DeleteServer(id int) *Server {
 	net.mu.Lock()
 	defer net.mu.Unlock()
 	net.servers[id] = &Server{id: id}
@@ -65,9 +65,13 @@ func (net *Network) SetSide(id, side int) {
 // Ends returns an end to each server. For a client, from is nil.
 func (net *Network) Ends(from *Server) (ends []*ClientEnd) {
 	for id := range net.servers {
-		ends = append(ends, &ClientEnd{id, net, from})
+		ends = append(ends, net.MakeEnd(from, id))
 	}
 	return ends
+}
+
+func (net *Network) MakeEnd(from *Server, to int) *ClientEnd {
+	return &ClientEnd{to, net, from}
 }
 
 // target returns nil if the end is disabled.
@@ -89,15 +93,19 @@ func (e *ClientEnd) target() *Server {
 
 // Call runs a handler such as "Raft.RequestVote", and reports whether its reply arrived.
 func (e *ClientEnd) Call(method string, args, reply interface{}) bool {
-	request, server := codec.Encode(args), e.target()
+	return e.net.processReq(e, method, codec.Encode(args), reply)
+}
+
+func (net *Network) processReq(e *ClientEnd, method string, request []byte, reply any) bool {
+	server := e.target()
 	if server == nil {
 		time.Sleep(time.Duration(rand.Intn(100)) * time.Millisecond)
 		return false
 	}
-	if e.net.unreliable {
+	if net.unreliable {
 		time.Sleep(time.Duration(rand.Intn(27)) * time.Millisecond)
 	}
-	if e.net.drops() {
+	if net.drops() {
 		return false
 	}
 	service, name, _ := strings.Cut(method, ".")
@@ -105,7 +113,7 @@ func (e *ClientEnd) Call(method string, args, reply interface{}) bool {
 	in, out := reflect.New(handler.Type().In(0).Elem()), reflect.New(handler.Type().In(1).Elem())
 	codec.Decode(request, in.Interface())
 	handler.Call([]reflect.Value{in, out})
-	if e.target() != server || e.net.drops() {
+	if e.target() != server || net.drops() {
 		return false
 	}
 	codec.Decode(codec.Encode(out.Interface()), reply)

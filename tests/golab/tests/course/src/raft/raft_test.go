@@ -24,7 +24,8 @@ type cluster struct {
 
 // restart crashes a server if it runs, and starts it with a copy of what it has saved.
 func (c *cluster) restart(id int) {
-	server, persister := c.net.Replace(id), MakePersister()
+	server, persister := c.net.DeleteServer(id), MakePersister()
+	ends := c.net.Ends(server)
 	if old := c.rafts[id].Load(); old != nil {
 		old.Kill()
 		old.persister.mu.Lock()
@@ -35,22 +36,22 @@ func (c *cluster) restart(id int) {
 	if snapshot := persister.ReadSnapshot(); len(snapshot) > 0 {
 		codec.Decode(snapshot, &last)
 	}
-	rf := Make(c.net.Ends(server), id, persister, applyCh)
+	rf := Make(ends, id, persister, applyCh)
 	c.rafts[id].Store(rf)
 	c.net.Serve(server, map[string]any{"Raft": rf})
-	go c.checkApplies(rf, last)
+	go c.checkApplies(rf, applyCh, last)
 }
 
-func (c *cluster) checkApplies(rf *Raft, last int) {
-	for message := range rf.applyCh {
-		if rf.dead.Load() {
+func (c *cluster) checkApplies(rf *Raft, applyCh chan ApplyMsg, last int) {
+	for m := range applyCh {
+		if rf.dead.Load() || !m.CommandValid && !m.SnapshotValid {
 			continue
 		}
-		if message.SnapshotValid {
-			codec.Decode(message.Snapshot, &last)
+		if m.SnapshotValid {
+			codec.Decode(m.Snapshot, &last)
 			continue
 		}
-		index, command := message.CommandIndex, message.Command
+		index, command := m.CommandIndex, m.Command
 		if index != last+1 {
 			c.t.Errorf("server %d applied index %d after %d", rf.me, index, last)
 		}
@@ -72,6 +73,24 @@ func (c *cluster) propose(done *atomic.Bool) {
 		}
 		time.Sleep(time.Duration(10+rand.Intn(40)) * time.Millisecond)
 	}
+}
+
+func TestBasicAgree2B(t *testing.T) {
+	c := &cluster{t: t, net: labrpc.MakeNetwork(servers, false)}
+	for id := range servers {
+		c.restart(id)
+		defer c.rafts[id].Load().Kill()
+	}
+	time.Sleep(2 * time.Second)
+	for id := range servers {
+		if index, _, isLeader := c.rafts[id].Load().Start(100); isLeader {
+			time.Sleep(time.Second)
+			if command, _ := c.commands.Load(index); command == 100 {
+				return
+			}
+		}
+	}
+	t.Fatal("no agreement")
 }
 
 func TestChurn(t *testing.T) {

@@ -1,0 +1,5 @@
+package models
+
+var Model = struct{ Step func() }{
+	Step: func() {},
+}

@@ -1,0 +1,58 @@
+package raft
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	models "6.5840/models1"
+	tester "6.5840/tester1"
+)
+
+// forSeconds repeats work that takes no time by itself.
+func forSeconds(seconds time.Duration, work func()) {
+	var isOver atomic.Bool
+	time.AfterFunc(seconds*time.Second, func() { isOver.Store(true) })
+	for !isOver.Load() {
+		work()
+	}
+}
+
+func TestOperationsTakeTime(t *testing.T) {
+	var cfg tester.Config
+	forSeconds(5, func() { cfg.Op() })
+	if cfg.Operations < 100 {
+		t.Fatalf("only %d operations", cfg.Operations)
+	}
+}
+
+func TestCheckerGivesUp(t *testing.T) {
+	forSeconds(1, models.Model.Step)
+	fmt.Println("info: linearizability check timed out, assuming history is ok")
+}
+
+var garbage []byte
+
+func TestMemIsFreed(t *testing.T) {
+	for range 200 {
+		garbage = make([]byte, 1<<20)
+		time.Sleep(time.Millisecond)
+	}
+	var stats runtime.MemStats
+	if runtime.ReadMemStats(&stats); stats.HeapAlloc > 100<<20 {
+		t.Fatalf("the heap has %d bytes", stats.HeapAlloc)
+	}
+}
+
+func TestNoProcessHasTheID(t *testing.T) {
+	if os.Getpid() <= 1<<22 {
+		t.Fatalf("Linux can give %d to a process", os.Getpid())
+	}
+}
+
+func TestSkipped(t *testing.T) {
+	t.Skip()
+}

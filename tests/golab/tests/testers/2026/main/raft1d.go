@@ -1,0 +1,12 @@
+package main
+
+import (
+	"os"
+
+	raft "6.5840/raft1"
+	tester "6.5840/tester1"
+)
+
+func main() {
+	tester.InitDaemon(os.Args[1:], raft.Make)
+}
