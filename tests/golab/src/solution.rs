@@ -11,10 +11,12 @@ use std::path::{Path, PathBuf};
 use std::process::{self, Command};
 use std::sync::OnceLock;
 
-/// Keeps the size of new stacks fixed, and turns off preemption. `math/rand` gets the process's
-/// seed and ignores `rand.Seed`, because the course's servers share one generator, and so draw
-/// different numbers.
-const GODEBUG: &str = "adaptivestackstart=0,asyncpreemptoff=1,randautoseed=1,randseednop=1";
+/// Keeps the size of new stacks fixed, and turns off preemption.
+const GODEBUG: &str = "adaptivestackstart=0,asyncpreemptoff=1";
+
+/// `math/rand` gets the process's seed and ignores `rand.Seed`, because the course's servers share
+/// one generator, and so draw different numbers.
+const OWN_SEED: &str = "randautoseed=1,randseednop=1";
 
 pub(crate) enum Source {
     Go(Course),
@@ -125,6 +127,7 @@ impl Program {
         command.args(&self.arguments).current_dir(folder);
         if self.is_go() {
             set_variables(&mut command, self.sources(), seed, time, schedule);
+            command.env("GODEBUG", format!("{GODEBUG},{OWN_SEED}"));
             command.env("GOLAB_SHOW_PARKS", u8::from(shows_parks).to_string());
         }
         Child::start(command, self.sources())

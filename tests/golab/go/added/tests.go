@@ -17,19 +17,25 @@ const (
 	// So many requests in a window are fast. A price that is always high would hide races.
 	golabFastRequests = 60
 	golabFastRequest  = 0.5e6
-	golabSlowRequest  = 5e6
+	// The others take this long, and as long again for each golabCrowd requests before them.
+	golabSlowRequest    = 5e6
+	golabCrowd          = 200
+	golabSlowestRequest = 20e6
 	// The price in a test that measures time, traffic or memory.
 	golabMeasuredRequest = 0.1e6
 	// Solutions encode their whole log for each operation, so CPU time grows with their square.
 	// Bursts, unlike even pauses, let the operations of different clients overlap.
-	golabOperationsPerWindow  = 5
+	golabOperationsPerWindow  = 4
 	golabChecksPerMillisecond = 1000
 	// With more parks than about this, a busy server would only stand still.
 	golabParksPerWindow = 30
+	// A variant of a run differs from this long after its last park.
+	golabAftermath = 1e6
 )
 
 var golabTest struct {
 	isOn, isMeasured bool
+	variant          uint64
 	switches         uint64
 	// The goroutine that is in GC. All others wait, and so does the clock.
 	collector guintptr
@@ -63,6 +69,7 @@ func (rate *golabRate) add() int {
 func golabInitTest() {
 	golabTest.isOn = GolabNumber("GOLAB_IS_TEST") == 1
 	golabTest.isMeasured = GolabNumber("GOLAB_IS_MEASURED") == 1
+	golabTest.variant = GolabNumber("GOLAB_VARIANT")
 	if golabTest.isOn {
 		go golabJanitor()
 	}
@@ -100,6 +107,9 @@ func golabNextInTest() (next *g, looksAgain bool) {
 		// What one goroutine draws, perhaps in order to print, changes nothing for the next.
 		golabTest.switches++
 		golab.random = golab.seed + golabTest.switches<<32
+		if golab.parks >= golab.maxParks && faketime > golab.parksEnd+golabAftermath {
+			golab.random += golabTest.variant
+		}
 		if golabTest.switches%1024 == 0 {
 			golabTellProgress()
 		}
@@ -163,8 +173,8 @@ func GolabRequest() {
 	var mean uint64 = golabFastRequest
 	if golabTest.isMeasured {
 		mean = golabMeasuredRequest
-	} else if golabTest.requests.add() > golabFastRequests {
-		mean = golabSlowRequest
+	} else if count := golabTest.requests.add(); count > golabFastRequests {
+		mean = min(golabSlowRequest*uint64(1+count/golabCrowd), golabSlowestRequest)
 	}
 	timeSleep(int64(mean/2 + golabRandom()%mean))
 }

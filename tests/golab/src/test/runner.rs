@@ -53,6 +53,8 @@ pub(super) struct Job<'a> {
     pub seed: u64,
     /// No goroutine is parked after this many parks.
     pub max_parks: u64,
+    /// Each number gives another run after the last of these parks.
+    pub variant: u64,
     /// In simulated time.
     pub timeout: Duration,
     /// Whether the run only explains another one. It then shows its parks, and keeps no files.
@@ -90,7 +92,14 @@ impl<'a> Runner<'a> {
     }
 
     pub(super) fn job<'t>(&self, test: &'t Test, seed: u64) -> Job<'t> {
-        Job { test, seed, max_parks: u64::MAX, timeout: self.arguments.timeout, is_trial: false }
+        Job {
+            test,
+            seed,
+            max_parks: u64::MAX,
+            variant: 0,
+            timeout: self.arguments.timeout,
+            is_trial: false,
+        }
     }
 
     /// Ends all runs, and begins no more.
@@ -200,6 +209,7 @@ impl<'a> Runner<'a> {
             ("GOLAB_IS_MEASURED", u8::from(is_measured).to_string()),
             ("GOLAB_LONGEST_PARK", LONGEST_PARK.as_nanos().to_string()),
             ("GOLAB_MAX_PARKS", job.max_parks.to_string()),
+            ("GOLAB_VARIANT", job.variant.to_string()),
             ("GOLAB_SHOW_PARKS", u8::from(shows_parks).to_string()),
             ("GOLAB_TESTER", TESTER.join("\n")),
         ]);

@@ -7,7 +7,6 @@
 //! Thousands of fast calls would open them for thousands of slow ones. So the *work* under way is
 //! limited too, by what each kind of call has cost.
 
-use crate::calls::TIMEOUT;
 use labrpc::Instant;
 use raft::Index;
 use std::collections::BTreeMap;
@@ -29,6 +28,9 @@ const FEW_BYTES: u64 = 2 << 10;
 
 /// The work under way may take this part of a call's timeout. Other servers have theirs too.
 const WORK_SHARE: u64 = 4;
+
+/// A call of a new kind takes its share of at most this, or it would keep all others out.
+const USUAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A time in nanoseconds. Each call would otherwise divide several `Duration`s, which is slow.
 type Nanos = u64;
@@ -294,7 +296,7 @@ impl Windows {
 fn work_of(kind: Option<&Kind>, timeout: Duration) -> Nanos {
     match kind {
         Some(&Kind { latest: Some(latest), worst, .. }) => latest.max(worst),
-        _ => nanos(timeout.min(TIMEOUT)) / (WORK_SHARE * FIRST_CALLS),
+        _ => nanos(timeout.min(USUAL_TIMEOUT)) / (WORK_SHARE * FIRST_CALLS),
     }
 }
 

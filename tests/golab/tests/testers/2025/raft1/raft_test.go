@@ -2,6 +2,7 @@ package raft
 
 import (
 	"fmt"
+	"math/rand"
 	"os"
 	"runtime"
 	"sync/atomic"
@@ -50,6 +51,16 @@ func TestMemIsFreed(t *testing.T) {
 func TestNoProcessHasTheID(t *testing.T) {
 	if os.Getpid() <= 1<<22 {
 		t.Fatalf("Linux can give %d to a process", os.Getpid())
+	}
+}
+
+func TestSeedsRepeat(t *testing.T) {
+	draw := func() int {
+		rand.Seed(7)
+		return rand.Int()
+	}
+	if first, second := draw(), draw(); first != second {
+		t.Fatalf("the same seed gives %d and %d", first, second)
 	}
 }
 
