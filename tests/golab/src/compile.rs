@@ -5,7 +5,6 @@ use crate::edits::Edit;
 use crate::overlay::Overlay;
 use crate::results::wait_for_signal;
 use crate::syntax::{File, Method, Type, go_files, read_source};
-use crate::toolchain::Toolchain;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
@@ -39,7 +38,7 @@ pub(crate) fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathB
     change_solution(course, lab, &mut overlay)?;
     change_labrpc(course, &mut overlay)?;
     change_persister(course, &mut overlay)?;
-    change_generators(course, &mut overlay)?;
+    change_generators(&mut overlay)?;
     add_driver(course, lab, &mut overlay)?;
     let built = overlay.build(package, &["build", "-race=false"], DRIVER)?;
     built.map_err(|message| explain(course, package, &message))
@@ -158,14 +157,10 @@ fn field_read_by<'a>(file: &'a File, method: &str, usual: &'a str) -> Option<&'a
 }
 
 /// Gives each process its own seed for a global generator.
-fn change_generators(course: &Course, overlay: &mut Overlay<'_>) -> Result<(), String> {
-    let go = Toolchain::find(&course.sources)?;
-    let folder = go.root.join("src/math/rand");
+fn change_generators(overlay: &mut Overlay<'_>) -> Result<(), String> {
     let edit = Edit::Append("func NewSource(seed int64) Source {", " seed = golabSeed(seed);");
-    let source = edit.apply(&read_source(&folder.join("rand.go"))?);
-    let source = source.map_err(|text| go.unknown(&format!("it looks for {text:?} in rand.go")))?;
-    overlay.put(folder.join("rand.go"), &source)?;
-    overlay.put(folder.join("golab.go"), include_str!("../go/added/sources.go"))
+    let added = ("math/rand/golab.go", include_str!("../go/added/sources.go"));
+    overlay.change_library(&[("math/rand/rand.go", &[edit])], &[added])
 }
 
 /// Makes up for the one process in which the course runs all servers and clerks.

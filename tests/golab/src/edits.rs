@@ -155,15 +155,19 @@ pub(crate) const EDITED: &[(&str, &[Edit])] = &[
     ),
 ];
 
-impl Edit {
-    /// Returns the changed source, or else the text that doesn't occur as it should.
-    pub(crate) fn apply(self, source: &str) -> Result<String, &'static str> {
-        let (old, new, most) = match self {
+/// Returns the changed source, or else the first text that doesn't occur as it should.
+pub(crate) fn apply(edits: &[Edit], source: &str) -> Result<String, &'static str> {
+    let mut source = source.to_string();
+    for edit in edits {
+        let (old, new, most) = match *edit {
             Append(old, added) => (old, format!("{old}{added}"), 1),
             Replace(old, new) => (old, new.to_string(), 1),
             ReplaceAll(old, new) => (old, new.to_string(), usize::MAX),
         };
-        let count = source.matches(old).count();
-        if (1..=most).contains(&count) { Ok(source.replace(old, &new)) } else { Err(old) }
+        if !(1..=most).contains(&source.matches(old).count()) {
+            return Err(old);
+        }
+        source = source.replace(old, &new);
     }
+    Ok(source)
 }

@@ -1,7 +1,7 @@
 //! The folders in which a solution's processes work.
 
+use std::fmt::Display;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
@@ -53,7 +53,7 @@ impl WorkingFolder {
     }
 }
 
-fn cannot_create(error: io::Error) -> String {
+fn cannot_create(error: impl Display) -> String {
     format!("cannot create a temporary folder: {error}")
 }
 

@@ -1,7 +1,8 @@
-//! Runs a Go solution of the labs, unchanged, in the simulator. `docs/learn/GO.md` is its manual.
+//! Tests a Go solution of the labs, unchanged, in simulated time. `docs/learn/GO.md` is its manual.
 //!
-//! Each life of each node is a process, in lock step with the simulator: it gets one event, runs
-//! until all its goroutines are blocked, and answers with what it has sent, saved and applied.
+//! In `golab run`, each life of each node is a process, in lock step with the simulator: it gets
+//! one event, runs until all its goroutines are blocked, and answers with what it has sent, saved
+//! and applied.
 //!
 //! | modules | their job |
 //! |---|---|
@@ -56,6 +57,9 @@ fn main() -> ExitCode {
     let words: Vec<_> = std::env::args_os().skip(1).collect();
     match words.split_first() {
         Some((command, rest)) if command == "test" => test::main(rest.to_vec()).into(),
+        Some((command, rest)) if command == "help" && rest == ["test"] => {
+            test::main(vec!["--help".into()]).into()
+        }
         _ => program::main().into(),
     }
 }

@@ -2,7 +2,7 @@
 //! repository nor Go changes.
 
 use crate::course::Course;
-use crate::edits::{ADDED, EDITED};
+use crate::edits::{ADDED, EDITED, Edit, apply};
 use crate::syntax::{read_source, write};
 use crate::toolchain::{self, Toolchain, run};
 use serde::Serialize;
@@ -17,6 +17,8 @@ pub(crate) struct Overlay<'a> {
     #[serde(skip)]
     course: &'a Course,
     #[serde(skip)]
+    go: Toolchain,
+    #[serde(skip)]
     folder: PathBuf,
     #[serde(skip)]
     copies: usize,
@@ -30,21 +32,28 @@ impl<'a> Overlay<'a> {
     pub(crate) fn new(course: &'a Course, scratch: &Path) -> Result<Self, String> {
         let folder = tempfile::tempdir_in(scratch);
         let folder = folder.map_err(|it| format!("cannot create a temporary folder: {it}"))?.keep();
-        let mut overlay = Self { course, folder, copies: 0, replacements: BTreeMap::new() };
         let go = Toolchain::find(&course.sources)?;
-        let library = go.root.join("src");
-        for (file, edits) in EDITED {
-            let mut source = read_source(&library.join(file)).map_err(|it| go.unknown(&it))?;
-            for edit in *edits {
-                let unknown = |text| go.unknown(&format!("it looks for {text:?} in {file}"));
-                source = edit.apply(&source).map_err(unknown)?;
-            }
-            overlay.put(library.join(file), &source)?;
-        }
-        for (file, source) in ADDED {
-            overlay.put(library.join(file), source)?;
-        }
+        let mut overlay = Self { course, go, folder, copies: 0, replacements: BTreeMap::new() };
+        overlay.change_library(EDITED, &ADDED)?;
         Ok(overlay)
+    }
+
+    /// Takes paths in the sources of Go.
+    pub(crate) fn change_library(
+        &mut self,
+        edited: &[(&str, &[Edit])],
+        added: &[(&str, &str)],
+    ) -> Result<(), String> {
+        let library = self.go.root.join("src");
+        for (file, edits) in edited {
+            let source = read_source(&library.join(file)).map_err(|it| self.go.unknown(&it))?;
+            let unknown = |text| self.go.unknown(&format!("it looks for {text:?} in {file}"));
+            self.put(library.join(file), &apply(edits, &source).map_err(unknown)?)?;
+        }
+        for (file, source) in added {
+            self.put(library.join(file), source)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn put(&mut self, file: PathBuf, source: &str) -> Result<(), String> {
@@ -76,7 +85,7 @@ impl<'a> Overlay<'a> {
                 "Compiling {name}, in the layout of {year}; the first time can take a minute"
             );
         }
-        let mut build = self.go();
+        let mut build = self.command();
         if words.contains(&"-race") {
             build.env("CGO_ENABLED", "1");
         }
@@ -90,7 +99,7 @@ impl<'a> Overlay<'a> {
         Ok(Err(self.with_original_names(String::from_utf8_lossy(&output.stderr).trim_end())))
     }
 
-    fn go(&self) -> Command {
+    fn command(&self) -> Command {
         let sources = &self.course.sources;
         let mut go = toolchain::go(sources);
         if !sources.ancestors().any(|it| it.join("go.mod").is_file()) {

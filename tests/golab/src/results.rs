@@ -13,7 +13,7 @@ use std::time::Duration;
 use std::{process, thread};
 
 /// The exit status with which shells report Ctrl-C.
-const INTERRUPTED: i32 = 130;
+pub(crate) const INTERRUPTED: u8 = 130;
 
 /// The object in the file. Other programs rely on the names of its fields.
 #[derive(Serialize)]
@@ -144,7 +144,7 @@ impl Results {
             }
             let _ = self.show_failures(&mut io::stdout());
         }
-        process::exit(INTERRUPTED)
+        process::exit(INTERRUPTED.into())
     }
 
     fn show_failures(&self, out: &mut impl Write) -> io::Result<()> {

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `arguments` | the command line |
 //! | `build` | compiles a package's tests, with the edits that their tester needs |
+//! | `batch` | runs all tests with all seeds |
 //! | `runner` | runs one test with one seed |
 //! | `verdict` | reads what that has printed |
 //! | `gap` | finds the park that a failure needs |
 //! | `results` | the table, and the JSON |
 
 mod arguments;
+mod batch;
 mod build;
 mod gap;
 mod results;
@@ -17,21 +19,17 @@ mod runner;
 mod verdict;
 
 use crate::course::Course;
+use crate::results::INTERRUPTED;
 use crate::toolchain::Toolchain;
 use arguments::Arguments;
-use indicatif::{ProgressBar, ProgressStyle};
+use batch::Batch;
 use lab::cli::{BAD_USE, FAILED, WELL};
-use process::workers::in_order;
-use results::{Ending, Results, Table};
-use runner::{Run, Runner};
+use results::{Ending, Results};
+use runner::Runner;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::{env, io};
-use verdict::Verdict;
-
-/// The exit status with which shells report Ctrl-C.
-const INTERRUPTED: u8 = 130;
 
 /// The packages that are tested unless the user names some, in the course's order.
 const LABS: [&str; 12] = [
@@ -108,79 +106,14 @@ fn run(arguments: &Arguments, results: &mut Results) -> Result<(), String> {
         return Err(format!("no test has a name that matches `{}`", arguments.run));
     }
     results.plan(&tests);
-    let mut table = Table::new(arguments, &tests);
-    let written = run_all(&runner, &tests, &mut table, results);
+    let written = Batch::new(&runner, &tests).run(results);
     results.ending = runner.ending().unwrap_or(Ending::Finished);
-    match written.and_then(|()| table.end(results)) {
+    match written.and_then(|()| results.print_summary()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(format!("cannot write to standard output: {error}"))
         }
         _ => Ok(()),
     }
-}
-
-fn run_all(
-    runner: &Runner<'_>,
-    tests: &[Test],
-    table: &mut Table<'_>,
-    results: &mut Results,
-) -> io::Result<()> {
-    let seeds = runner.arguments.seeds();
-    let count = (seeds.end - seeds.start) as usize;
-    let job =
-        |number: usize| runner.job(&tests[number / count], seeds.start + (number % count) as u64);
-    let style = ProgressStyle::with_template("{bar:30} {pos} of {len} runs, {elapsed} {msg}");
-    let bar = ProgressBar::new((tests.len() * count) as u64);
-    bar.set_style(style.expect("the template is valid"));
-    // A test that hangs takes long, so its further seeds are left out.
-    let last_seeds: Vec<_> = tests.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
-    let is_wanted = |number: usize| job(number).seed <= last_seeds[number / count].load(Relaxed);
-    let work = |number: usize| -> Option<Result<Run, String>> {
-        if !is_wanted(number) {
-            return None;
-        }
-        bar.set_message(job(number).test.name.clone());
-        let run = runner.run(job(number)).transpose()?;
-        if run.as_ref().is_ok_and(|it| it.verdict.has_hung()) {
-            last_seeds[number / count].fetch_min(job(number).seed, Relaxed);
-        }
-        Some(run)
-    };
-    let finished = |number: usize, run: Option<Result<Run, String>>| {
-        bar.inc(1);
-        let (job, mut has_failed) = (job(number), false);
-        match run {
-            Some(Ok(mut run)) if is_wanted(number) => {
-                if let Verdict::Failed(failure) = &mut run.verdict {
-                    has_failed = true;
-                    if run.parks > 0 && failure.has_ended && table.is_new(failure) {
-                        bar.set_message(format!("{}: looking for a race", job.test.name));
-                        failure.causes.splice(..0, gap::find(runner, job));
-                    }
-                }
-                bar.suspend(|| table.add_run(job, &run)).inspect_err(|_| runner.stop())?;
-                results.add_run(number / count, job.seed, &run);
-            }
-            Some(Err(why)) => {
-                runner.stop();
-                bar.suspend(|| results.add_error(why));
-            }
-            _ => {}
-        }
-        let is_last = has_failed && runner.arguments.failfast;
-        if is_last || job.seed + 1 == seeds.end {
-            let row = &results.tests[number / count];
-            bar.suspend(|| table.end_test(row)).inspect_err(|_| runner.stop())?;
-        }
-        if is_last {
-            runner.stop();
-            return Err(None);
-        }
-        Ok(())
-    };
-    let outcome = in_order(runner.arguments.jobs(), tests.len() * count, work, finished);
-    bar.finish_and_clear();
-    outcome.or_else(|error: Option<io::Error>| error.map_or(Ok(()), Err))
 }
 
 /// Returns the packages that some words name, as `go test` takes them or by their place in `src`.

@@ -4,6 +4,7 @@
 use super::arguments::Arguments;
 use crate::course::{Course, Lab, files_in, is_test, is_tester};
 use crate::edits::Edit::{self, Replace, ReplaceAll};
+use crate::edits::apply;
 use crate::overlay::Overlay;
 use crate::syntax::{File, Method, go_files};
 use std::collections::{BTreeMap, BTreeSet};
@@ -209,12 +210,7 @@ fn link_daemons(
 }
 
 fn edited(path: &Path, source: &str, edits: &[Edit]) -> Result<String, String> {
-    let mut source = source.to_string();
-    for edit in edits {
-        source =
-            edit.apply(&source).map_err(|it| does_not_fit(path, &format!("`{}`", it.trim())))?;
-    }
-    Ok(source)
+    apply(edits, source).map_err(|it| does_not_fit(path, &format!("`{}`", it.trim())))
 }
 
 /// Shows `go/tester/hints.go` the results of `Start`, and what the tester reads from `applyCh`. A

@@ -6,6 +6,7 @@ use super::runner::{Job, Run};
 use super::verdict::{Failure, Verdict};
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
@@ -107,9 +108,9 @@ impl Results {
             cpu_seconds: run.cpu.as_secs_f64(),
         });
         if result == Outcome::Failed || test.runs.len() == self.seeds.len() {
-            let worst = [Outcome::Failed, Outcome::Skipped].into_iter();
-            let mut worst = worst.filter(|it| !test.seeds_with(*it).is_empty());
-            test.result = worst.next().unwrap_or(Outcome::Passed);
+            let has = |result: &Outcome| !test.seeds_with(*result).is_empty();
+            let worst = [Outcome::Failed, Outcome::Skipped].into_iter().find(has);
+            test.result = worst.unwrap_or(Outcome::Passed);
         }
     }
 
@@ -119,6 +120,43 @@ impl Results {
 
     pub(super) fn has_failures(&self) -> bool {
         self.count(Outcome::Failed) > 0
+    }
+
+    pub(super) fn print_summary(&self) -> io::Result<()> {
+        let plural = |count: usize, what: &str| {
+            format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+        };
+        let mut parts = Vec::new();
+        for (result, what) in [
+            (Outcome::Passed, "passed"),
+            (Outcome::Failed, "failed"),
+            (Outcome::Skipped, "skipped"),
+            (Outcome::Unfinished, "not finished"),
+        ] {
+            if self.count(result) > 0 {
+                parts.push(format!("{} {what}", self.count(result)));
+            }
+        }
+        let (tests, seeds) = (plural(self.tests.len(), "test"), plural(self.seeds.len(), "seed"));
+        let mut out = io::stdout();
+        if !parts.is_empty() {
+            writeln!(out, "\n{tests}, {seeds}: {}", parts.join(", "))?;
+        }
+        let unchecked = self.tests.iter().map(|it| it.seeds_with(Outcome::Unchecked).len()).sum();
+        if unchecked > 0 {
+            let runs = plural(unchecked, "run");
+            writeln!(
+                out,
+                "In {runs}, the course's checker gave up. As in `go test`, that passes."
+            )?;
+        }
+        if !self.errors.is_empty() {
+            writeln!(out, "Not all tests have run: see the errors above.")?;
+        }
+        if self.ending == Ending::TimeLimit {
+            writeln!(out, "The time limit was reached.")?;
+        }
+        Ok(())
     }
 
     pub(super) fn save(&self, file: Option<&Path>) -> Result<(), String> {
@@ -199,48 +237,9 @@ impl<'a> Table<'a> {
             let more = if seeds.len() > shown.len() { ", …" } else { "" };
             if !seeds.is_empty() {
                 let (count, all) = (seeds.len(), test.runs.len());
-                row += &format!("  {count} of {all} {what} (seed {}{more})", shown.join(", "));
+                let _ = write!(row, "  {count} of {all} {what} (seed {}{more})", shown.join(", "));
             }
         }
         write!(io::stdout(), "{row}\n{}", std::mem::take(&mut self.details))
-    }
-
-    pub(super) fn end(&self, results: &Results) -> io::Result<()> {
-        let plural = |count: usize, what: &str| {
-            format!("{count} {what}{}", if count == 1 { "" } else { "s" })
-        };
-        let mut parts = Vec::new();
-        for (result, what) in [
-            (Outcome::Passed, "passed"),
-            (Outcome::Failed, "failed"),
-            (Outcome::Skipped, "skipped"),
-            (Outcome::Unfinished, "not finished"),
-        ] {
-            if results.count(result) > 0 {
-                parts.push(format!("{} {what}", results.count(result)));
-            }
-        }
-        let (tests, seeds) =
-            (plural(results.tests.len(), "test"), plural(results.seeds.len(), "seed"));
-        let mut out = io::stdout();
-        if !parts.is_empty() {
-            writeln!(out, "\n{tests}, {seeds}: {}", parts.join(", "))?;
-        }
-        let unchecked =
-            results.tests.iter().map(|it| it.seeds_with(Outcome::Unchecked).len()).sum();
-        if unchecked > 0 {
-            let runs = plural(unchecked, "run");
-            writeln!(
-                out,
-                "In {runs}, the course's checker gave up. As in `go test`, that passes."
-            )?;
-        }
-        if !results.errors.is_empty() {
-            writeln!(out, "Not all tests have run: see the errors above.")?;
-        }
-        if results.ending == Ending::TimeLimit {
-            writeln!(out, "The time limit was reached.")?;
-        }
-        Ok(())
     }
 }

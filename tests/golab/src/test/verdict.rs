@@ -2,6 +2,7 @@
 
 use crate::stacks;
 use std::collections::BTreeSet;
+use std::fmt::Write;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -168,12 +169,12 @@ fn data_race(printed: &str, sources: &Path) -> String {
     for access in report.split("\n\n").take(2) {
         let mut lines = access.lines();
         let kind = lines.next().unwrap_or_default().split(" at 0x").next().unwrap_or_default();
-        text += &format!("\n{}:", kind.to_lowercase());
+        let _ = write!(text, "\n{}:", kind.to_lowercase());
         let lines: Vec<&str> = lines.map(str::trim).collect();
         for call in
             lines.chunks_exact(2).filter_map(|it| stacks::call(it[0], it[1], sources)).take(3)
         {
-            text += &format!("\n  {call}");
+            let _ = write!(text, "\n  {call}");
         }
     }
     text

@@ -99,7 +99,8 @@ fn the_manual_quotes_real_output() {
     assert!(!examples.is_empty());
     for example in examples {
         let (arguments, quoted) = example.split_once("\n```").unwrap().0.split_once('\n').unwrap();
-        let text = golab(&course, &[("MISTAKE", "forgets_vote")], arguments, 1);
+        let mistake = if arguments.starts_with("test") { "two_appliers" } else { "forgets_vote" };
+        let text = golab(&course, &[("MISTAKE", mistake)], arguments, 1);
         assert_has(&text, &quoted.lines().filter(|line| *line != "...").collect::<Vec<_>>());
     }
 }
