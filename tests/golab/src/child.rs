@@ -206,8 +206,7 @@ impl Child {
                          simulator, or hasn't flushed its output";
             Failure::new(ENDLESS, facts)
         } else if hangs {
-            let facts = "has computed for seconds without blocking; a loop that waits needs a \
-                         time.Sleep, a lock or a channel";
+            let facts = "has computed for seconds without blocking";
             Failure::new(ENDLESS, facts.to_string() + &stacks::running(&printed, &self.sources))
         } else if let Some(panic) = stacks::panic(&printed, &self.sources) {
             Failure::new(PANIC, format!("panics: {panic}"))

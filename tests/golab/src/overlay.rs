@@ -28,13 +28,17 @@ pub(crate) struct Overlay<'a> {
 }
 
 impl<'a> Overlay<'a> {
-    /// Returns an overlay that makes Go's library deterministic. Its files are in `scratch`.
+    /// Returns an overlay with the course's files, which makes Go's library deterministic. Its
+    /// copies are in `scratch`.
     pub(crate) fn new(course: &'a Course, scratch: &Path) -> Result<Self, String> {
         let folder = tempfile::tempdir_in(scratch);
         let folder = folder.map_err(|it| format!("cannot create a temporary folder: {it}"))?.keep();
         let go = Toolchain::find(&course.sources)?;
         let mut overlay = Self { course, go, folder, copies: 0, replacements: BTreeMap::new() };
         overlay.change_library(EDITED, &ADDED)?;
+        for (path, file) in course.files.iter().chain(&course.tests) {
+            overlay.put(course.sources.join(path), &file.source)?;
+        }
         Ok(overlay)
     }
 
@@ -90,7 +94,7 @@ impl<'a> Overlay<'a> {
             build.env("CGO_ENABLED", "1");
         }
         build.args(words);
-        build.args(["-tags=faketime", "-trimpath=false", "-buildvcs=false", "-ldflags=-w"]);
+        build.args(["-tags=faketime", "-trimpath=false", "-buildvcs=false", "-ldflags=-s -w"]);
         build.arg("-overlay").arg(list).arg("-o").arg(&program).arg(format!("./{package}"));
         let output = run(&mut build)?;
         if output.status.success() {

@@ -56,7 +56,7 @@ impl Goroutine {
         let lock = note.strip_prefix("waits for goroutine ").and_then(|it| it.split_once(" at "));
         if let Some((goroutine, place)) = lock {
             self.holders.push(Holder { goroutine: goroutine.into(), place: place.into() });
-        } else if note == "parked" {
+        } else if note == "parked" || note == "busy loop" {
             self.state = note.into();
         }
         self.is_killed |= note == "killed";

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct File {
-    /// The text to which offsets refer.
+    /// The text to which offsets refer. Its `loops` tell the scheduler of each turn.
     #[serde(skip)]
     pub source: String,
     pub package: String,
@@ -26,6 +26,8 @@ pub(crate) struct File {
     pub strings: BTreeSet<String>,
     /// The `f` of each call `x.f()`.
     pub calls: BTreeSet<String>,
+    /// The offset after the opening brace of each `for` that has at most a condition.
+    pub loops: Vec<usize>,
     /// The methods in the order of the source, and the fields of literals that are functions.
     pub methods: Vec<Method>,
     /// The types that the file registers with gob, if they can be named outside their function.
@@ -55,17 +57,38 @@ pub(crate) struct Type {
 }
 
 impl File {
-    /// Adds a statement to the chosen methods. All lines keep their numbers.
+    /// Adds text at some offsets. All lines keep their numbers.
+    fn insert(&mut self, mut insertions: Vec<(usize, String)>) {
+        insertions.sort();
+        for (at, text) in insertions.iter().rev() {
+            self.source.insert_str(*at, text);
+            let methods = self.methods.iter_mut().flat_map(|it| [&mut it.name_at, &mut it.body_at]);
+            for offset in methods.chain(&mut self.loops).filter(|it| **it > *at) {
+                *offset += text.len();
+            }
+        }
+    }
+
+    /// Adds calls of functions that golab has added to Go's runtime, each at an offset.
+    pub(crate) fn call_runtime(&mut self, calls: impl Iterator<Item = (usize, &'static str)>) {
+        let mut insertions: Vec<_> =
+            calls.map(|(at, it)| (at, format!("golabRuntime.{it}();"))).collect();
+        if !insertions.is_empty() && self.names.insert("golabRuntime".into()) {
+            insertions.push((self.package_end, "; import golabRuntime \"runtime\"".into()));
+        }
+        self.insert(insertions);
+    }
+
+    /// Returns the source with one more statement in the chosen methods.
     pub(crate) fn with_first_statement(
         &self,
         is_chosen: impl Fn(&Method) -> bool,
         statement: &str,
     ) -> String {
-        let mut changed = self.source.clone();
-        for method in self.methods.iter().rev().filter(|it| is_chosen(it)) {
-            changed.insert_str(method.body_at, &format!("{statement};"));
-        }
-        changed
+        let mut changed = self.clone();
+        let chosen = self.methods.iter().filter(|it| is_chosen(it));
+        changed.insert(chosen.map(|it| (it.body_at, format!("{statement};"))).collect());
+        changed.source
     }
 }
 
@@ -102,6 +125,9 @@ pub(crate) fn parse(
         .map_err(|it| format!("the output of Go's parser is invalid: {it}"))?;
     for (path, file) in &mut files {
         file.source = texts.remove(path).unwrap_or_default();
+        if file.error.is_none() {
+            file.call_runtime(file.loops.clone().into_iter().map(|at| (at, "GolabTurn")));
+        }
     }
     Ok(files)
 }

@@ -95,6 +95,9 @@ func golabDescribe(gp *g) {
 	if gp.golab.isParked {
 		print("golab: parked\n")
 	}
+	if gp.golab.isSpinning {
+		print("golab: busy loop\n")
+	}
 	if lock := gp.golab.waitsFor; lock != nil {
 		for _, holder := range lock.holders {
 			print("golab: waits for goroutine ", holder.goid, " at ")

@@ -23,7 +23,10 @@ const (
 	golabPointsPerStep = 2000
 	// The same for the step after such a step.
 	golabPointsWhileBusy = 40
-	golabBusySleep       = 2e6
+	// The same for the turns of loops that have no points.
+	golabTurnsPerStep   = 50000
+	golabTurnsWhileBusy = 100
+	golabBusySleep      = 2e6
 )
 
 var golab struct {
@@ -64,15 +67,35 @@ var golab struct {
 
 // golabG is a field of each goroutine.
 type golabG struct {
-	process *GolabProcess
-	// The latest step in which it had points, their number, and whether the step before had too many.
-	step     uint64
-	points   int
-	wasBusy  bool
-	isParked bool
-	waitsFor *GolabLock
+	process       *GolabProcess
+	points, turns golabEffort
+	isSpinning    bool
+	isParked      bool
+	waitsFor      *GolabLock
 	// Its operations, if it is a client of a test.
 	operations golabRate
+}
+
+// golabEffort counts what a goroutine does in one step.
+type golabEffort struct {
+	step  uint64
+	count int
+	// Whether it has exceeded its budget in the step before.
+	wasBusy bool
+}
+
+// add returns the count, and how much is no busy loop.
+func (effort *golabEffort) add(usual, whileBusy int) (count, budget int) {
+	budget = usual
+	if effort.wasBusy {
+		budget = whileBusy
+	}
+	if effort.step != golab.steps {
+		*effort = golabEffort{step: golab.steps, wasBusy: effort.count > budget}
+		return effort.add(usual, whileBusy)
+	}
+	effort.count++
+	return effort.count, budget
 }
 
 type golabAuthor uint8
@@ -144,8 +167,7 @@ func golabEnqueue(gp *g) bool {
 
 // golabInherit is called for each new goroutine. A busy loop may be a chain of them.
 func golabInherit(child, parent *g) {
-	old := &parent.golab
-	child.golab = golabG{process: old.process, step: old.step, points: old.points, wasBusy: old.wasBusy}
+	child.golab = golabG{process: parent.golab.process, points: parent.golab.points}
 }
 
 // golabNext returns the goroutine that runs next, or else whether the scheduler must look again.
@@ -291,19 +313,18 @@ func GolabSetOutdated(isOutdated bool) {
 	golab.isOutdated = isOutdated
 }
 
-// golabCountPoint returns the running goroutine's points in this step, and how many are no busy loop.
 func golabCountPoint() (points, budget int) {
+	return getg().golab.points.add(golabPointsPerStep, golabPointsWhileBusy)
+}
+
+// GolabTurn is called in each turn of a loop that may wait, perhaps only with atomic loads.
+func GolabTurn() {
 	own := &getg().golab
-	budget = golabPointsPerStep
-	if own.wasBusy {
-		budget = golabPointsWhileBusy
+	if turns, budget := own.turns.add(golabTurnsPerStep, golabTurnsWhileBusy); turns > budget {
+		own.isSpinning = true
+		timeSleep(golabBusySleep)
+		own.isSpinning = false
 	}
-	if own.step != golab.steps {
-		own.step, own.points, own.wasBusy = golab.steps, 0, own.points > budget
-		return golabCountPoint()
-	}
-	own.points++
-	return own.points, budget
 }
 
 // GolabInterrupt may let other goroutines run first, or park this one while other events arrive.

@@ -25,8 +25,11 @@ const (
 	golabMeasuredRequest = 0.1e6
 	// Solutions encode their whole log for each operation, so CPU time grows with their square.
 	// Bursts, unlike even pauses, let the operations of different clients overlap.
-	golabOperationsPerWindow  = 4
-	golabChecksPerMillisecond = 1000
+	golabOperationsPerWindow = 3
+	// The first operations of a test come faster. One test demands 100 within four seconds.
+	golabEarlyOperations          = 400
+	golabEarlyOperationsPerWindow = 10
+	golabChecksPerMillisecond     = 1000
 	// With more parks than about this, a busy server would only stand still.
 	golabParksPerWindow = 30
 	// A variant of a run differs from this long after its last park.
@@ -43,8 +46,8 @@ var golabTest struct {
 	janitor          guintptr
 	requests, points golabRate
 	// The locks of the tester.
-	locks  uint64
-	checks uint64
+	locks              uint64
+	checks, operations uint64
 	// Whether a server has crashed since the last restart, and whether a restart waits for the parks.
 	hasCrashed, isRestarting bool
 	hasFailed                bool
@@ -184,7 +187,14 @@ func GolabRequest() {
 func GolabOperation() {
 	_, file, _, _ := Caller(2)
 	isClient := stringslite.HasSuffix(file, "_test.go") || stringslite.HasSuffix(file, "/porcupine.go")
-	if isClient && !golabTest.isMeasured && getg().golab.operations.add() >= golabOperationsPerWindow {
+	if !isClient || golabTest.isMeasured {
+		return
+	}
+	limit := golabOperationsPerWindow
+	if golabTest.operations++; golabTest.operations <= golabEarlyOperations {
+		limit = golabEarlyOperationsPerWindow
+	}
+	if getg().golab.operations.add() >= limit {
 		timeSleep(golabWindow - faketime%golabWindow)
 	}
 }

@@ -21,6 +21,7 @@ import (
 type File struct {
 	Package    string   `json:"package"`
 	PackageEnd int      `json:"package_end"`
+	Loops      []int    `json:"loops,omitempty"`
 	Error      string   `json:"error,omitempty"`
 	Imports    []string `json:"imports,omitempty"`
 	Names      []string `json:"names,omitempty"`
@@ -109,6 +110,10 @@ func (file *File) describe(tree *ast.File, globals map[string]bool) {
 					BodyAt:   offset(node.Body.Lbrace) + 1,
 					IsEmpty:  len(node.Body.List) == 0,
 				})
+			}
+		case *ast.ForStmt:
+			if node.Init == nil && node.Post == nil {
+				file.Loops = append(file.Loops, offset(node.Body.Lbrace)+1)
 			}
 		case *ast.KeyValueExpr:
 			if function, ok := node.Value.(*ast.FuncLit); ok {

@@ -78,10 +78,9 @@ pub(super) fn compile(
     let mut changes = Changes::new();
     if arguments.tests.is_some() {
         for file in go_files(&course.sources.join(package)).into_iter().filter(|it| is_test(it)) {
-            overlay.remove(file);
-        }
-        for (path, file) in course.files.iter().chain(&course.tests).filter(|it| is_tester(it.0)) {
-            changes.insert(path.clone(), file.source.clone());
+            if !file.strip_prefix(&course.sources).is_ok_and(|it| course.tests.contains_key(it)) {
+                overlay.remove(file);
+            }
         }
     }
     let used = used_files(course, package);
@@ -132,7 +131,7 @@ fn does_not_fit(path: &Path, what: &str) -> String {
 
 fn add_hooks(used: &BTreeMap<&Path, &File>, changes: &mut Changes) -> Result<(), String> {
     for (path, file) in used {
-        let mut insertions = Vec::new();
+        let mut calls = Vec::new();
         for hook in HOOKS.iter().filter(|it| it.files.iter().any(|file| path.ends_with(file))) {
             let fits = |it: &&Method| {
                 hook.receivers.contains(&it.receiver.as_str()) && hook.names.contains(&&*it.name)
@@ -140,18 +139,13 @@ fn add_hooks(used: &BTreeMap<&Path, &File>, changes: &mut Changes) -> Result<(),
             let Some(method) = file.methods.iter().find(fits) else {
                 return Err(does_not_fit(path, &format!("`{}`", hook.names.join("` or `"))));
             };
-            insertions.push((method.body_at, format!("golab.{}();", hook.call)));
+            calls.push((method.body_at, hook.call));
         }
-        if insertions.is_empty() {
-            continue;
+        if !calls.is_empty() {
+            let mut changed = File::clone(file);
+            changed.call_runtime(calls.into_iter());
+            changes.insert(path.into(), changed.source);
         }
-        insertions.push((file.package_end, "; import golab \"runtime\"".into()));
-        insertions.sort();
-        let mut source = file.source.clone();
-        for (at, text) in insertions.iter().rev() {
-            source.insert_str(*at, text);
-        }
-        changes.insert(path.into(), source);
     }
     Ok(())
 }

@@ -112,8 +112,7 @@ fn explain(test: &str, printed: &str, end: End, sources: &Path) -> Failure {
             format!("the process has ended ({status}): {}", last_message(after, sources))
         }
         (End::Spins, _) => format!(
-            "a goroutine has computed for seconds without blocking. In golab, a loop that waits \
-             needs a time.Sleep, a lock or a channel{}",
+            "a goroutine has computed for seconds without blocking, probably in an endless loop{}",
             stacks::running(after, sources)
         ),
         (End::Blocks, _) => "the process waits for a socket, a pipe or another process, which \

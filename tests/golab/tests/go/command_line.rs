@@ -99,7 +99,7 @@ fn a_busy_loop_ends_with_the_program() {
     let copy = or_skip!(copy_of_course());
     let source = "package raft\n\nimport \"syscall\"\n\nfunc init() {
         if _, isLate := syscall.Getenv(\"LATE\"); isLate { syscall.Kill(syscall.Getppid(), 9) }
-        for {\n}\n}\n";
+        for at := 0; ; at++ {\n}\n}\n";
     add(&copy, "raft/spin.go", source);
     // Replaces the compiled program with the script `node`.
     let script = r#"

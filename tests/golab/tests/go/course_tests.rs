@@ -117,6 +117,19 @@ fn a_race_shows_its_gap_and_the_command_repeats_it() {
 }
 
 #[test]
+fn a_loop_that_waits_without_a_lock_passes() {
+    let copy = or_skip!(copy_of_course());
+    edit(
+        &copy,
+        "raft/raft.go",
+        "go rf.applier()",
+        "go rf.applier(); go func() { for !rf.dead.Load() {} }()",
+    );
+    assert_has(&golab(copy.path(), &[], "test raft -run Basic", 0), &["1 passed"]);
+    assert_passes(&copy, "basic_agree_2b --seeds 1");
+}
+
+#[test]
 fn a_lock_from_another_module_parks_too() {
     let copy = or_skip!(copy_of_course());
     let locks = "package locks\nimport \"sync\"\ntype Mutex struct{ inner sync.Mutex }
@@ -178,7 +191,12 @@ fn a_beginner_gets_a_beginners_reason() {
             "rf.progress[9].isBusy = true",
             "panic: runtime error: index out of range",
         ),
-        ("raft.go", "go rf.applier()", "go func() { for {} }()", "without blocking"),
+        (
+            "raft.go",
+            "go rf.applier()",
+            "go func() { for at := 0; ; at++ {} }()",
+            "without blocking",
+        ),
     ] {
         assert_has(&or_skip!(failure_after(&format!("raft/{file}"), old, new)), &[reason]);
     }

@@ -24,8 +24,8 @@ func forSeconds(seconds time.Duration, work func()) {
 
 func TestOperationsTakeTime(t *testing.T) {
 	var cfg tester.Config
-	forSeconds(5, func() { cfg.Op() })
-	if cfg.Operations < 100 {
+	forSeconds(4, func() { cfg.Op() })
+	if cfg.Operations <= 100 {
 		t.Fatalf("only %d operations", cfg.Operations)
 	}
 }
