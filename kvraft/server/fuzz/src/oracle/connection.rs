@@ -339,8 +339,10 @@ impl<'a> Reader<'a, '_> {
         };
         let earlier = self.conversation.requests[..self.place.1 - 1].last();
         if let Some(earlier) = earlier.filter(|it| is_reused(&it.words, words)) {
-            // The server may have found the earlier command invalid, and left its number unused.
-            let may_be_unused = |it: &Reply| it.is_error("ERR") || it.is_error("CROSSSLOT");
+            // The server may have found the earlier command invalid, or had no room to read it. Its
+            // number is then unused.
+            let refusals = ["ERR", "CROSSSLOT", "OOM command not allowed: the clients"];
+            let may_be_unused = |reply: &Reply| refusals.iter().any(|it| reply.is_error(it));
             if earlier.reply().is_some_and(may_be_unused) {
                 return Ok(());
             }

@@ -129,7 +129,9 @@ fn a_snapshot_ends_subscriptions() {
 #[test]
 fn a_server_that_takes_no_entries_closes_its_waiters_and_subscribers() {
     for command in ["SUBSCRIBE c", "BLPOP q 0"] {
-        lagging(13_000).at(200, 2, command).at(400, 0, "PUBLISH c a").passes(&[CLOSED]);
+        // By then, the command's own catch-up is over, so only a periodic check can notice the lag.
+        let case = ready(&["3000ms fill-disk n2", "16000ms free-disk n2"]).at(200, 2, command);
+        case.at(3_000, 0, "PUBLISH long a^1100000").at(3_100, 0, "PUBLISH c a").passes(&[CLOSED]);
     }
 }
 
