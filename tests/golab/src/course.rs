@@ -89,6 +89,8 @@ pub(crate) struct Course {
     /// The files of all packages, without tests, by their paths in `sources`.
     pub files: BTreeMap<PathBuf, File>,
     pub tests: BTreeMap<PathBuf, File>,
+    /// The repository's own tests and tester, if those of [another](Choices::tests) are used.
+    pub replaced: Vec<PathBuf>,
 }
 
 impl Course {
@@ -113,8 +115,10 @@ impl Course {
         }
         Toolchain::find(&sources)?;
         let mut texts = syntax::read_all(&sources);
+        let mut replaced = Vec::new();
         if let Some(tests) = &choices.tests {
-            texts.retain(|path, _| !is_test(path));
+            replaced.extend(texts.keys().filter(|it| is_tester(it)).cloned());
+            texts.retain(|path, _| !is_tester(path));
             texts.extend(tester_in(tests)?);
         }
         let all = syntax::parse(texts, scratch)?;
@@ -138,7 +142,7 @@ impl Course {
             // Without the tests, only the solution can tell.
             None => year < 2025 && raft.into_iter().any(has_name),
         };
-        Ok(Self { sources, year, import_prefix, has_conditional_install, files, tests })
+        Ok(Self { sources, year, import_prefix, has_conditional_install, files, tests, replaced })
     }
 
     /// Returns the folder of a lab's package.
@@ -210,9 +214,9 @@ fn tester_in(folder: &Path) -> Result<BTreeMap<PathBuf, String>, String> {
     let sources = if folder.join("src").is_dir() { folder.join("src") } else { folder.into() };
     let mut texts = syntax::read_all(&sources);
     texts.retain(|path, _| is_tester(path));
-    if !texts.keys().any(|it| is_test(it)) {
+    if !texts.keys().any(|it| is_test(it)) || !texts.contains_key(Path::new("labrpc/labrpc.go")) {
         return Err(format!(
-            "{} has no tests, such as src/raft/test_test.go; name a repository of the course",
+            "{} has no tests, or no src/labrpc; name a whole copy of the course's repository",
             folder.display()
         ));
     }

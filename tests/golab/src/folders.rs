@@ -38,11 +38,12 @@ impl WorkingFolder {
         for entry in entries(&sources.join("..")).filter(|it| it.path().is_dir()) {
             fs::create_dir_all(root.path().join(entry.file_name())).map_err(cannot_create)?;
         }
-        for entry in entries(&sources.join(package)) {
-            let is_small = entry.metadata().is_ok_and(|it| it.is_file() && it.len() <= MAX_FILE);
-            if is_small && entry.path().extension().is_none_or(|it| it != "go") {
+        for file in files_below(&sources.join(package)) {
+            let original = sources.join(package).join(&file);
+            let is_small = original.metadata().is_ok_and(|it| it.len() <= MAX_FILE);
+            if is_small && file.extension().is_none_or(|it| it != "go") {
                 // A solution that needs a file which can't be read reports that.
-                let _ = fs::copy(entry.path(), path.join(entry.file_name()));
+                let _ = fs::copy(original, path.join(file));
             }
         }
         Ok(Self { root, path })
@@ -75,4 +76,14 @@ pub(crate) fn folders_in(sources: &Path) -> Vec<PathBuf> {
         }
     }
     found
+}
+
+/// Returns the paths of the files in a folder and in [its folders](folders_in).
+pub(crate) fn files_below(top: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for folder in folders_in(top).into_iter().chain([PathBuf::new()]) {
+        let own = entries(&top.join(&folder)).filter(|it| it.path().is_file());
+        files.extend(own.map(|it| folder.join(it.file_name())));
+    }
+    files
 }

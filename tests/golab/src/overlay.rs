@@ -36,6 +36,9 @@ impl<'a> Overlay<'a> {
         let go = Toolchain::find(&course.sources)?;
         let mut overlay = Self { course, go, folder, copies: 0, replacements: BTreeMap::new() };
         overlay.change_library(EDITED, &ADDED)?;
+        for path in &course.replaced {
+            overlay.remove(course.sources.join(path));
+        }
         for (path, file) in course.files.iter().chain(&course.tests) {
             overlay.put(course.sources.join(path), &file.source)?;
         }

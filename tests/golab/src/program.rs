@@ -155,7 +155,7 @@ fn find_source(
 }
 
 /// Removes an option from the command line, and returns its value.
-fn take_option(
+pub(crate) fn take_option(
     words: &mut Vec<OsString>,
     name: &str,
     example: &str,

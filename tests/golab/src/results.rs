@@ -7,7 +7,7 @@ use scenarios::catalogue::Case;
 use serde::Serialize;
 use std::fs;
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{process, thread};
@@ -89,10 +89,15 @@ pub(crate) fn wait_for_signal() {
     thread::sleep(Duration::from_secs(2));
 }
 
+/// Returns whether a file, such as `/dev/stdout`, can't be written anew.
+pub(crate) fn is_stream(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|it| !it.is_file() && !it.is_dir())
+}
+
 impl Results {
     /// Sets the file, and replaces an earlier result in it at once, in case the program is killed.
     pub(crate) fn write_to(&mut self, file: PathBuf) -> Result<(), String> {
-        let is_stream = fs::metadata(&file).is_ok_and(|it| !it.is_file() && !it.is_dir());
+        let is_stream = is_stream(&file);
         self.file = Some(file);
         if is_stream { Ok(()) } else { self.write().inspect_err(|_| self.file = None) }
     }

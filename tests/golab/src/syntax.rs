@@ -144,10 +144,9 @@ pub(crate) fn go_files(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Reads a file. Comments may be in any encoding.
 pub(crate) fn read_source(file: &Path) -> Result<String, String> {
-    let bytes = fs::read(file).map_err(|it| format!("cannot read {}: {it}", file.display()))?;
-    Ok(String::from_utf8_lossy(&bytes).replace("\r\n", "\n"))
+    let text = fs::read_to_string(file);
+    Ok(text.map_err(|it| format!("cannot read {}: {it}", file.display()))?.replace("\r\n", "\n"))
 }
 
 pub(crate) fn write(file: &Path, text: &str) -> Result<(), String> {

@@ -19,7 +19,7 @@ mod runner;
 mod verdict;
 
 use crate::course::Course;
-use crate::results::INTERRUPTED;
+use crate::results::{INTERRUPTED, is_stream};
 use crate::toolchain::Toolchain;
 use arguments::Arguments;
 use batch::Batch;
@@ -58,21 +58,30 @@ struct Test {
 
 /// Takes the words after `test`, and returns the exit status.
 pub(crate) fn main(words: Vec<OsString>) -> u8 {
-    let arguments = Arguments::read(words);
+    let (json, arguments) = Arguments::read(words);
+    if let Err(help) = &arguments
+        && !help.use_stderr()
+    {
+        help.exit();
+    }
     let _ = ctrlc::set_handler(|| IS_INTERRUPTED.store(true, Relaxed));
     let mut results = Results::default();
     // Even after `kill -9`, the file must not have the results of an earlier run.
-    let mut outcome = results.save(arguments.json.as_deref());
-    if outcome.is_ok() {
-        outcome = run(&arguments, &mut results);
+    if let Err(why) = results.save(json.as_deref().filter(|it| !is_stream(it))) {
+        results.add_error(why);
+        return BAD_USE;
     }
+    let outcome = match arguments {
+        Ok(arguments) => run(&arguments, &mut results),
+        Err(error) => Err(error.to_string().trim_start_matches("error: ").trim_end().into()),
+    };
     if IS_INTERRUPTED.load(Relaxed) {
         // The signal has also reached the compiler, whose error means nothing.
         results.ending = Ending::Interrupted;
     } else if let Err(why) = outcome {
         results.add_error(why);
     }
-    if let Err(why) = results.save(arguments.json.as_deref()) {
+    if let Err(why) = results.save(json.as_deref()) {
         results.add_error(why);
     }
     match results.ending {
@@ -130,8 +139,13 @@ fn packages(course: &Course, here: &Path, words: &[String]) -> Result<Vec<String
     for word in if words.is_empty() { &default } else { words } {
         let name = word.trim_end_matches("...");
         let name = name.strip_prefix(&course.import_prefix).unwrap_or(name);
-        let folder = here.join(name).canonicalize().or(course.sources.join(name).canonicalize());
         let sources = course.sources.canonicalize().unwrap_or_default();
+        // A package may be a link to a folder elsewhere.
+        let folder = if has_tests(Path::new(name)) {
+            Ok(sources.join(name.trim_end_matches('/')))
+        } else {
+            here.join(name).canonicalize().or(sources.join(name).canonicalize())
+        };
         let found = match folder.as_deref().map(|it| (it, it.strip_prefix(&sources))) {
             Ok((_, Ok(package))) if package.starts_with("mr") => {
                 return Err("the tests of MapReduce start real processes; use `go test`".into());

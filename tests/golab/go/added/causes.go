@@ -126,7 +126,8 @@ func golabPrintCalls(calls golabCalls) {
 				print(", from ")
 			}
 			shown++
-			print(path, ":", line, ": ", golabWithoutPackage(all.srcFunc(call).name()))
+			name, types, rest := funcNamePiecesForPrint(all.srcFunc(call).name())
+			print(path, ":", line, ": ", golabWithoutPackage(name), types, rest)
 		}
 	}
 	if shown == 0 {
@@ -137,7 +138,6 @@ func golabPrintCalls(calls golabCalls) {
 
 // golabWithoutPackage shortens a name such as "6.5840/raft.(*Raft).Start".
 func golabWithoutPackage(name string) string {
-	name, _, _ = stringslite.Cut(name, "[")
 	for hasFolder := true; hasFolder; {
 		var rest string
 		if _, rest, hasFolder = stringslite.Cut(name, "/"); hasFolder {

@@ -32,6 +32,8 @@ const (
 	golabChecksPerMillisecond     = 1000
 	// With more parks than about this, a busy server would only stand still.
 	golabParksPerWindow = 30
+	// A test that has failed ends after this long. It may wait for the goroutine that has failed.
+	golabCleanUp = 10e9
 	// A variant of a run differs from this long after its last park.
 	golabAftermath = 1e6
 )
@@ -50,7 +52,8 @@ var golabTest struct {
 	checks, operations uint64
 	// Whether a server has crashed since the last restart, and whether a restart waits for the parks.
 	hasCrashed, isRestarting bool
-	hasFailed                bool
+	// When the test has failed, or 0.
+	failedAt int64
 }
 
 // golabRate counts events in the current window.
@@ -121,6 +124,9 @@ func golabNextInTest() (next *g, looksAgain bool) {
 		}
 	}
 	when, exists := GolabNextTimer()
+	if golabTest.failedAt > 0 && when > golabTest.failedAt+golabCleanUp {
+		exit(1)
+	}
 	if exists {
 		golab.steps++
 		// A timer is never exact, and a solution may count on that: time.Since(start) > timeout.
@@ -229,10 +235,10 @@ var GolabHints = func() []string { return nil }
 // stacks, because deferred calls will soon kill the servers.
 func GolabEnd(hasFailed bool) {
 	golabTellProgress()
-	if !golabTest.isOn || !hasFailed || golabTest.hasFailed {
+	if !golabTest.isOn || !hasFailed || golabTest.failedAt > 0 {
 		return
 	}
-	golabTest.hasFailed = true
+	golabTest.failedAt = faketime
 	print("golab: failed\n")
 	for _, hint := range GolabHints() {
 		print("golab: hint: ", hint, "\n")

@@ -1,6 +1,8 @@
 //! The command line. As in `go test`, an option may have one dash.
 
+use super::LABS;
 use crate::course::Choices;
+use crate::program::take_option;
 use clap::{Parser, value_parser};
 use labrpc::parse_time_option;
 use std::ffi::OsString;
@@ -23,6 +25,7 @@ pub(super) struct Arguments {
     pub packages: Vec<String>,
     /// Run only the tests whose names match this regular expression
     #[arg(long, value_name = "REGEXP", default_value = ".", hide_default_value = true)]
+    #[arg(value_parser = parse_pattern)]
     pub run: String,
     /// Run each test with the seeds 0 to N-1
     #[arg(long, visible_alias = "count", value_name = "N", default_value_t = 4)]
@@ -55,27 +58,29 @@ pub(super) struct Arguments {
     /// Take the tests and the tester from this repository, and leave out the solution's own tests
     #[arg(long, value_name = "FOLDER", help_heading = "For grading")]
     pub tests: Option<PathBuf>,
-    /// Expect the layout of this year [default: that of the files]
+    /// Take the repository for one of this year [default: the year that its files show]
     #[arg(long, value_parser = value_parser!(u16).range(2020..=2026), help_heading = "For grading")]
     year: Option<u16>,
     /// Stop after this much real time, such as 10m
     #[arg(long, value_name = "TIME", value_parser = parse_time_option, help_heading = "For grading")]
     pub time_limit: Option<Duration>,
     /// Write the results to this file, also after an error or a signal
-    #[arg(long, value_name = "FILE", help_heading = "For grading")]
-    pub json: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", value_parser = parse_file, help_heading = "For grading")]
+    json: Option<PathBuf>,
 }
 
 impl Arguments {
-    /// Ends the program if the words are wrong, or ask for help.
-    pub(super) fn read(mut words: Vec<OsString>) -> Self {
+    /// Returns the file of `-json`, also if other words are wrong, and the arguments.
+    pub(super) fn read(mut words: Vec<OsString>) -> (Option<PathBuf>, Result<Self, clap::Error>) {
         for word in &mut words {
             if let [b'-', b'a'..=b'z', b'a'..=b'z', ..] = word.as_encoded_bytes() {
                 *word = ["-".as_ref(), word.as_os_str()].into_iter().collect();
             }
         }
+        let json = take_option(&mut words.clone(), "--json", "").ok().flatten();
+        let json = json.and_then(|it| parse_file(&it.to_string_lossy()).ok());
         words.insert(0, "golab test".into());
-        Self::parse_from(words)
+        (json, Self::try_parse_from(words))
     }
 
     pub(super) fn choices(&self) -> Choices {
@@ -107,4 +112,25 @@ impl Arguments {
         }
         words.iter().flat_map(|it| [" ", it]).collect()
     }
+}
+
+/// In `go test`, this option has no value.
+fn parse_file(text: &str) -> Result<PathBuf, String> {
+    if LABS.contains(&text.trim_start_matches("./").trim_end_matches('/')) || text.ends_with("...")
+    {
+        return Err("it needs the name of a file, as in -json results.json".into());
+    }
+    Ok(text.into())
+}
+
+/// Each test gets what follows the first slash. That is wrong if it has further alternatives.
+fn parse_pattern(text: &str) -> Result<String, String> {
+    let mut depth = 0;
+    for letter in text.chars() {
+        depth += i32::from(letter == '(') - i32::from(letter == ')');
+        if letter == '|' && depth == 0 && text.contains('/') {
+            return Err("with subtests, put alternatives in brackets, as in (A|B)/x".into());
+        }
+    }
+    Ok(text.into())
 }

@@ -2,11 +2,11 @@
 //! edit adds a line.
 
 use super::arguments::Arguments;
-use crate::course::{Course, Lab, files_in, is_test, is_tester};
+use crate::course::{Course, Lab, files_in, is_tester};
 use crate::edits::Edit::{self, Replace, ReplaceAll};
 use crate::edits::apply;
 use crate::overlay::Overlay;
-use crate::syntax::{File, Method, go_files};
+use crate::syntax::{File, Method};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -76,18 +76,15 @@ pub(super) fn compile(
 ) -> Result<PathBuf, String> {
     let mut overlay = Overlay::new(course, scratch)?;
     let mut changes = Changes::new();
-    if arguments.tests.is_some() {
-        for file in go_files(&course.sources.join(package)).into_iter().filter(|it| is_test(it)) {
-            if !file.strip_prefix(&course.sources).is_ok_and(|it| course.tests.contains_key(it)) {
-                overlay.remove(file);
-            }
-        }
-    }
     let used = used_files(course, package);
     // Go reports a syntax error better than a missing edit does.
     if used.values().all(|it| it.error.is_none()) {
         add_hooks(&used, &mut changes)?;
         mend_race_of_tester(&used, &mut changes);
+        // The tests of memory would remove two million files that have never existed.
+        if let Some(source) = changes.get_mut(Path::new("kvsrv/config.go")) {
+            *source = source.replace("os.Remove(v)", "_ = os.Remove");
+        }
         if used.contains_key(Path::new(DAEMONS[0].0)) {
             link_daemons(course, package, &used, &mut changes)?;
         }
@@ -101,7 +98,12 @@ pub(super) fn compile(
     }
     let race = if arguments.race { "-race" } else { "-race=false" };
     let built = overlay.build(package, &["test", "-c", "-vet=off", race], package)?;
-    built.map_err(|message| format!("{package} doesn't compile:\n{message}"))
+    built.map_err(|message| {
+        if message.starts_with("# runtime/cgo") {
+            return format!("-race needs a C compiler; install gcc, or set CC:\n{message}");
+        }
+        format!("{package} doesn't compile:\n{message}")
+    })
 }
 
 /// Returns the files of a package with its tests, and of all packages that they import.
@@ -211,23 +213,24 @@ fn edited(path: &Path, source: &str, edits: &[Edit]) -> Result<String, String> {
 /// package in which that isn't possible gets no hints.
 fn add_hints(package: &str, used: &BTreeMap<&Path, &File>, changes: &mut Changes) {
     const READ: &str = "for m := range applyCh {";
-    let (mut found, mut start) = (Changes::new(), None);
+    // Build tags may leave several files with a `Start`.
+    let (mut readers, mut starts, mut name) = (Changes::new(), Changes::new(), "");
     for (path, file) in used.iter().filter(|it| it.0.parent() == Some(Path::new(package))) {
         let is_start = |it: &&Method| it.receiver == "Raft" && it.name == "Start";
         if is_tester(path) && file.source.contains(READ) {
-            found.insert(path.into(), file.source.replace(READ, &format!("{READ} golabApply(m);")));
+            let source = file.source.replace(READ, &format!("{READ} golabApply(m);"));
+            readers.insert(path.into(), source);
+            name = &file.package;
         } else if let Some(method) = file.methods.iter().find(is_start) {
             let mut source = file.source.clone();
             source.insert_str(method.name_at, "golab");
-            start = Some((path.to_path_buf(), source, &file.package));
+            starts.insert(path.into(), source);
         }
     }
-    if let Some((path, source, name)) = start
-        && !found.is_empty()
-    {
+    if !readers.is_empty() && !starts.is_empty() && !name.ends_with("_test") {
         let hints = include_str!("../../go/tester/hints.go");
         let hints = hints.replace("package solution", &format!("package {name}"));
-        changes.extend([(path, source), (Path::new(package).join("golab.go"), hints)]);
-        changes.append(&mut found);
+        changes.insert(Path::new(package).join("golab.go"), hints);
+        changes.extend(readers.into_iter().chain(starts));
     }
 }

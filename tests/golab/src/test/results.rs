@@ -11,6 +11,9 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
+/// How many failures of one test are shown. A message with random values is new for each seed.
+const MAX_DETAILS: usize = 3;
+
 /// Why no more runs follow.
 #[derive(Clone, Copy, Default, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -75,7 +78,7 @@ impl TestResult {
 impl Results {
     /// Also prints it.
     pub(super) fn add_error(&mut self, why: String) {
-        eprintln!("error: {why}");
+        let _ = writeln!(io::stderr(), "error: {why}");
         self.errors.push(why);
     }
 
@@ -172,21 +175,20 @@ pub(super) struct Table<'a> {
     name_width: usize,
     /// The first test that has failed for each kind of reason.
     known: BTreeMap<String, String>,
-    /// What follows the row of the current test.
-    details: String,
+    /// The failures that follow the row of the current test.
+    details: Vec<String>,
 }
 
 impl<'a> Table<'a> {
     pub(super) fn new(arguments: &'a Arguments, tests: &[Test]) -> Self {
         let name_width = tests.iter().map(|it| it.package.len() + 1 + it.name.len()).max();
         let name_width = name_width.unwrap_or_default();
-        Self { arguments, name_width, known: BTreeMap::new(), details: String::new() }
+        Self { arguments, name_width, known: BTreeMap::new(), details: Vec::new() }
     }
 
-    /// Returns whether a failure will be explained. A test's first one is, unless its reason is
-    /// known.
+    /// Returns whether a failure will be explained, because no earlier one was like it.
     pub(super) fn is_new(&self, failure: &Failure) -> bool {
-        self.details.is_empty() && !self.known.contains_key(&failure.kind)
+        self.details.len() < MAX_DETAILS && !self.known.contains_key(&failure.kind)
     }
 
     pub(super) fn add_run(&mut self, job: Job<'_>, run: &Run) -> io::Result<()> {
@@ -204,16 +206,15 @@ impl<'a> Table<'a> {
             items.push(format!("seed {}: {}", job.seed, failure.message));
             items.extend(failure.causes.iter().map(|it| format!("- {}", it.replace('\n', "\n  "))));
         } else if self.details.is_empty() {
-            items.push(format!(
-                "seed {}: the same reason as in {}",
-                job.seed, self.known[&failure.kind]
-            ));
+            let message = failure.message.lines().next().unwrap_or_default();
+            items.push(format!("seed {}: {message}", job.seed));
+            items.push(format!("- this looks like the failure of {}", self.known[&failure.kind]));
         } else {
             return Ok(());
         }
         items.push(repeat);
-        self.details =
-            items.iter().flat_map(|it| it.lines()).flat_map(|it| ["      ", it, "\n"]).collect();
+        let lines = items.iter().flat_map(|it| it.lines());
+        self.details.push(lines.flat_map(|it| ["      ", it, "\n"]).collect());
         Ok(())
     }
 
@@ -240,6 +241,6 @@ impl<'a> Table<'a> {
                 let _ = write!(row, "  {count} of {all} {what} (seed {}{more})", shown.join(", "));
             }
         }
-        write!(io::stdout(), "{row}\n{}", std::mem::take(&mut self.details))
+        write!(io::stdout(), "{row}\n{}", std::mem::take(&mut self.details).concat())
     }
 }

@@ -7,7 +7,7 @@ use super::{IS_INTERRUPTED, Test};
 use crate::cases::PARK_ONE_IN;
 use crate::child::{MAX_CPU, cpu_time};
 use crate::course::{Course, TESTER};
-use crate::folders::WorkingFolder;
+use crate::folders::{WorkingFolder, files_below};
 use crate::remote::EPOCH;
 use crate::solution::{Schedule, set_variables};
 use harness::monitor::digest;
@@ -18,7 +18,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -136,8 +136,15 @@ impl<'a> Runner<'a> {
         if let Some(why) = verdict::of_start(&ended.printed, ended.end, &self.course.sources) {
             return Err(format!("the tests of {package} don't start: {why}"));
         }
-        let is_name = |it: &&str| it.starts_with("Test") && !it.contains(' ');
-        Ok(ended.printed.lines().filter(is_name).map(test).collect())
+        // The solution may print too, also without ending its line.
+        let is_declared =
+            |name: &&str| self.course.tests.values().any(|it| it.names.contains(*name));
+        let mut tests = Vec::new();
+        for line in ended.printed.lines() {
+            let starts = line.match_indices("Test").chain(line.match_indices("Example"));
+            tests.extend(starts.map(|(at, _)| &line[at..]).find(is_declared).map(test));
+        }
+        Ok(tests)
     }
 
     /// Returns `None` if the run was [ended](Self::ending).
@@ -171,13 +178,9 @@ impl<'a> Runner<'a> {
 
     /// Copies the files that a failed run has written in its folder. Returns a line about them.
     fn keep(&self, job: Job<'_>, ended: &Ended) -> Result<Option<String>, String> {
-        let own = self.course.sources.join(&job.test.package);
-        let entries = fs::read_dir(ended.folder.path()).into_iter().flatten().flatten();
-        let is_new = |it: &PathBuf| {
-            let old = fs::read(own.join(it.file_name().unwrap_or_default()));
-            it.is_file() && old.ok() != fs::read(it).ok()
-        };
-        let written: Vec<PathBuf> = entries.map(|it| it.path()).filter(is_new).collect();
+        let (own, working) = (self.course.sources.join(&job.test.package), ended.folder.path());
+        let mut written = files_below(working);
+        written.retain(|it| fs::read(own.join(it)).ok() != fs::read(working.join(it)).ok());
         if written.is_empty() {
             return Ok(None);
         }
@@ -187,9 +190,10 @@ impl<'a> Runner<'a> {
         let Test { package, name, .. } = job.test;
         let folder = parent.join(package).join(format!("{name}-{}", job.seed));
         let failed = |error: io::Error| format!("cannot write in {}: {error}", folder.display());
-        fs::create_dir_all(&folder).map_err(failed)?;
         for file in written {
-            fs::copy(&file, folder.join(file.file_name().unwrap_or_default())).map_err(failed)?;
+            let copy = folder.join(&file);
+            fs::create_dir_all(copy.parent().unwrap_or(&folder)).map_err(failed)?;
+            fs::copy(working.join(file), copy).map_err(failed)?;
         }
         Ok(Some(format!("its files are in {}", folder.display())))
     }

@@ -102,7 +102,7 @@ fn explain(test: &str, printed: &str, end: End, sources: &Path) -> Failure {
         (_, Some(panic)) if is_panic_first && has_timed_out => {
             let time = panic.lines().next().unwrap_or_default();
             format!(
-                "{time} of simulated time (see -timeout). It waits at{}",
+                "{time} of simulated time (see -timeout)\nIt waits at{}",
                 stacks::calls_in(test, after, sources)
             )
         }
@@ -129,20 +129,20 @@ fn explain(test: &str, printed: &str, end: End, sources: &Path) -> Failure {
     if !message.starts_with("panic: ") {
         causes.extend(stacks::stuck_locks(dump, sources));
     }
+    // Further lines are the calls, which differ from test to test.
+    let lines = if message.starts_with("data race") { usize::MAX } else { 2 };
+    let mut kind: String = message.lines().take(lines).collect();
+    kind.extend(causes.first().and_then(|it| it.lines().next()));
+    kind.retain(|it| !it.is_ascii_digit());
+    let places = stacks::waiting(dump, sources);
+    if has_timed_out && causes.is_empty() && !places.is_empty() {
+        causes.push(format!("your goroutines wait at\n  {}", places.join("\n  ")));
+    }
     let warnings = printed.lines().filter_map(|it| Some(&it[it.find("labgob ")?..]));
     let warnings: BTreeSet<_> = warnings
         .filter(|it| it.starts_with("labgob warning") || it.starts_with("labgob error"))
         .collect();
     causes.extend(warnings.into_iter().take(MAX_LINES).map(|it| format!("{it:.300}")));
-    let reason = causes.first().unwrap_or(&message).lines();
-    let reason: String = reason.take(if has_timed_out { 1 } else { 2 }).collect();
-    let kind = reason.replace(|it: char| it.is_ascii_digit(), "");
-    if has_timed_out && causes.is_empty() {
-        causes.push(format!(
-            "your goroutines wait at\n  {}",
-            stacks::waiting(dump, sources).join("\n  ")
-        ));
-    }
     Failure { message, causes, has_ended: matches!(end, End::Exited(_)), has_timed_out, kind }
 }
 

@@ -66,10 +66,12 @@ fn the_layout_of_2020_runs_from_a_folder_of_any_name() {
     }
     let logs = "package raft\nimport \"os\"\nfunc init() {
         if _, err := os.Create(\"../logs/raft.log\"); err != nil { panic(err) }
-        if _, err := os.ReadFile(\"settings.json\"); err != nil { panic(err) } }";
+        if _, err := os.ReadFile(\"data/settings.json\"); err != nil { panic(err) }
+        print(\"Testing\\nno end of line \") }";
     add(&copy, "raft/logs.go", logs);
-    add(&copy, "raft/settings.json", "{}");
+    add(&copy, "raft/data/settings.json", "{}");
     add(&copy, "logs/.keep", "");
+    add(&copy, "raft/old.go", "//go:build ignore\n\npackage raft\nfunc (rf *Raft) Start() {}");
     let labs = copy.path().join("my labs");
     fs::rename(copy.path().join("src"), &labs).unwrap();
     assert_has(&golab(&labs.join("raft"), &[], "test -run 2B", 0), &["1 test, 4 seeds: 1 passed"]);
@@ -210,8 +212,25 @@ fn a_reason_is_explained_once_and_a_hang_ends_its_test() {
     assert_eq!(text.matches("`Make` hasn't returned").count(), 1, "{text}");
     assert_has(
         &text,
-        &["1 of 1 failed (seed 0)", "the same reason as in TestBasicAgree2B", "-timeout 5s -v"],
+        &["1 of 1 failed (seed 0)", "looks like the failure of TestBasicAgree2B", "-timeout 5s -v"],
     );
+}
+
+#[test]
+fn each_reason_of_a_test_is_shown_and_its_files_can_be_kept() {
+    let copy = or_skip!(copy_of_course());
+    let test = r#"package raft
+        import ("math/rand"; "os"; "testing")
+        func TestCoin(t *testing.T) {
+            os.Mkdir("logs", 0o755); os.WriteFile("logs/a.log", []byte("kept"), 0o644)
+            if rand.Intn(2) == 0 { t.Fatal("heads") }
+            panic("tails")
+        }"#;
+    add(&copy, "raft/coin_test.go", test);
+    let text = golab(copy.path(), &[], "test raft -run Coin -seeds 16 -keep kept", 1);
+    assert_has(&text, &["coin_test.go:5: heads", "panic: tails"]);
+    assert_eq!(text.matches("repeat:").count(), 2, "{text}");
+    assert_eq!(fs::read(copy.path().join("kept/raft/TestCoin-3/logs/a.log")).unwrap(), b"kept");
 }
 
 #[test]
@@ -223,6 +242,7 @@ fn a_teacher_has_own_tests_and_always_this_runs_results() {
     );
     add(&copy, "raft/own_test.go", "package raft\nfunc TestOwn(");
     edit(&copy, "raft/raft_test.go", "t.Fatal(\"no agreement\")", "");
+    add(&copy, "labrpc/own.go", "package labrpc\nfunc init() { panic(1) }");
     edit(&copy, "raft/apply.go", "CommandValid: true, ", "");
     edit(&copy, "kvraft/server.go", "command.(Op)", "command.(Opp)");
     assert_has(
@@ -236,7 +256,7 @@ fn a_teacher_has_own_tests_and_always_this_runs_results() {
     assert_eq!((&test["name"], &test["result"]), (&"TestBasicAgree2B".into(), &"failed".into()));
     assert_has(test["runs"][1]["message"].as_str().unwrap(), &["no agreement"]);
 
-    golab(copy.path(), &[], "test missing -json results.json", 2);
+    golab(copy.path(), &[], "test -year 1999 -json results.json", 2);
     assert_eq!(read_json(copy.path())["tests"], Value::Array(Vec::new()));
     golab(copy.path(), &[], "test raft -time-limit 1ms -tests . -json results.json", 1);
     assert_eq!(read_json(copy.path())["ending"], "time_limit");
@@ -269,6 +289,8 @@ fn a_wrong_choice_of_tests_is_an_error() {
         ("raft -run Missing", "no test has a name that matches `Missing`"),
         ("raft -run (", "invalid regexp"),
         ("2b", "`2b` is no folder with tests. The labs are: raft, kvraft."),
+        ("-run 'A/a|B'", "put alternatives in brackets"),
+        ("-json raft", "it needs the name of a file"),
         ("-year 2025", "has no package raft1, as in 2025"),
         ("-tests src/codec", "has no tests"),
     ] {
