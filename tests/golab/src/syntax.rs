@@ -26,7 +26,7 @@ pub(crate) struct File {
     pub strings: BTreeSet<String>,
     /// The `f` of each call `x.f()`.
     pub calls: BTreeSet<String>,
-    /// The offset after the opening brace of each `for` that has at most a condition.
+    /// The offset after the opening brace of each `for` that doesn't count.
     pub loops: Vec<usize>,
     /// The methods in the order of the source, and the fields of literals that are functions.
     pub methods: Vec<Method>,

@@ -238,7 +238,11 @@ func golabPlaceOf(pc uintptr) *golabPlace {
 // GolabPoint is called before each lock and channel operation, with the place of that operation.
 func GolabPoint(pc uintptr) {
 	place := golabPlaceOf(pc)
-	if place == nil || place.author != golabSolution {
+	if place == nil {
+		return
+	}
+	if place.author == golabTester {
+		golabTesterPoint()
 		return
 	}
 	place.visits++

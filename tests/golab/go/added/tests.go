@@ -152,6 +152,17 @@ func golabWork() {
 	}
 }
 
+// golabTesterPoint is called for each channel operation of the tester. Once a test has closed its
+// network, each Call fails at once, and a clerk that tries again is in a busy loop.
+func golabTesterPoint() {
+	if !golabTest.isOn {
+		return
+	}
+	if points, budget := golabCountPoint(); points > budget {
+		timeSleep(golabBusySleep)
+	}
+}
+
 // golabParkOneIn is called for each point that may park. The busier the servers are, the fewer do.
 func golabParkOneIn() uint64 {
 	if !golabTest.isOn {

@@ -112,7 +112,7 @@ func (file *File) describe(tree *ast.File, globals map[string]bool) {
 				})
 			}
 		case *ast.ForStmt:
-			if node.Init == nil && node.Post == nil {
+			if node.Post == nil {
 				file.Loops = append(file.Loops, offset(node.Body.Lbrace)+1)
 			}
 		case *ast.KeyValueExpr:

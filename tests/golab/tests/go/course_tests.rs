@@ -83,7 +83,7 @@ fn work_takes_time_and_a_checker_that_gives_up_is_named() {
     let copy = or_skip!(repository_of("2025"));
     assert_has(
         &golab(copy.path(), &[], "test ./... -seeds 1", 0),
-        &["1 of 1 not checked for linearizability", "6 tests, 1 seed: 5 passed, 1 skipped"],
+        &["1 of 1 not checked for linearizability", "7 tests, 1 seed: 6 passed, 1 skipped"],
     );
     edit(&copy, "tester1/config.go", "Op()", "Count()");
     let text = golab(copy.path(), &[], "test", 2);

@@ -64,6 +64,16 @@ func TestSeedsRepeat(t *testing.T) {
 	}
 }
 
+func TestRetriesOnAClosedNetworkTakeTime(t *testing.T) {
+	closed := make(chan bool)
+	close(closed)
+	go func() {
+		for server := 0; !<-closed; server++ {
+		}
+	}()
+	time.Sleep(time.Second)
+}
+
 func TestSkipped(t *testing.T) {
 	t.Skip()
 }
