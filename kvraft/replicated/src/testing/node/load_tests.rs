@@ -409,11 +409,11 @@ fn a_server_that_has_restarted_leads_only_without_its_backlog() {
     cluster.world.restart(late).unwrap();
     cluster.wait(SECOND / 2);
     assert!(backlog(&cluster) > 20, "{}", backlog(&cluster));
-    for _ in 0..150 {
+    let mut requests = 0;
+    while cluster.world.node(late).unwrap().server.leader() != Some(late) {
+        assert!(requests < 150, "it doesn't lead");
         lead(&mut cluster);
-        if cluster.world.node(late).unwrap().server.leader() == Some(late) {
-            return assert!(backlog(&cluster) < 8, "{}", backlog(&cluster));
-        }
+        requests += 1;
     }
-    panic!("it doesn't lead");
+    assert!(backlog(&cluster) < 8, "{}", backlog(&cluster));
 }
