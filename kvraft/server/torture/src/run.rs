@@ -298,6 +298,7 @@ impl Run<'_> {
                 queues.start(scope, round);
             }
             let result = self.inject_faults(scope, round, updates).and_then(|()| {
+                self.groups.each(|_, servers| servers.update_if_too_old())?;
                 let recovery = self.wait_for_answers(&round.servers, "fault", write)?;
                 self.longest_recovery = self.longest_recovery.max(recovery);
                 self.wait_for_replacements(recovery)

@@ -1,6 +1,6 @@
 //! Updates the servers from an earlier version.
 
-use super::{Servers, State};
+use super::{QUESTION_LIMIT, Servers, State};
 use crate::connection::{Connection, Reply};
 use std::path::PathBuf;
 use std::thread::sleep;
@@ -8,10 +8,35 @@ use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// The level that a server's program supports, and the one that its data directory needs.
+struct Levels {
+    program: u64,
+    folder: u64,
+}
+
 impl Servers {
     /// Returns whether servers may run an earlier version.
     pub(crate) fn is_mixed(&self) -> bool {
         self.earlier.is_some()
+    }
+
+    /// Updates all servers if one is too old for the data. A store can raise its level by itself,
+    /// which ends a rollback. An old server then takes no part until it is updated.
+    pub(crate) fn update_if_too_old(&mut self) -> Result<(), String> {
+        if !self.is_mixed() {
+            return Ok(());
+        }
+        let mut levels = Vec::new();
+        for server in 0..self.processes.len() {
+            levels.extend(retry(|| self.levels(server)));
+        }
+        let needed = levels.iter().map(|it| it.folder).max().unwrap_or(0);
+        if levels.iter().any(|it| it.program < needed) { self.update_all() } else { Ok(()) }
+    }
+
+    fn levels(&self, server: usize) -> Option<Levels> {
+        let level = |name| self.addresses[server].figure("server", name, QUESTION_LIMIT);
+        Some(Levels { program: level("program_level")?, folder: level("folder_level")? })
     }
 
     /// Updates the running servers one after the other. From now on, all run this version.
@@ -44,7 +69,9 @@ impl Servers {
         sleep(5 * SECOND);
         let skipped = retry(|| self.figure(server, "refused_messages"))
             .ok_or_else(|| self.explain(server, "doesn't answer with the earlier program"))?;
-        if skipped > 0 {
+        // After a rollback that came too late, it has already refused its own data.
+        let can_read = self.levels(server).is_none_or(|it| it.program >= it.folder);
+        if skipped > 0 && can_read {
             return Err(self.explain(server, "has got entries that its program doesn't know"));
         }
         self.stop(server);
