@@ -40,34 +40,56 @@
 //!
 //! Half of the seeds count time in messages. After a few have arrived, a fault hits a sender or a
 //! receiver, and usually ends the earlier faults. So one failover follows another, whatever the
-//! timeouts are. These runs also have *windows*, in which all messages from or to one node have
-//! the same fate. A window is one deviation:
+//! timeouts are. These *chains* also have *windows*, in which all messages from or to one node have
+//! the same fate. A window is one deviation.
+//!
+//! Two seeds in five also aim at restarts. A node crashes after a rare step, and the messages of
+//! that step are late or lost. Or one node restarts again and again, and each time gets messages
+//! that were meant for its last life.
+//!
+//! # Cases
+//!
+//! A case is a seed and a list of deviations, such as `seed 7, lose n0-n1#2, crash n1#5 20ms`.
+//! `n0-n1#2` is a message: each link counts its own, from 0. `n1#5` is a step: each node counts its
+//! own, and the setup is step 0. A [story](self#stories) has these numbers at the end of each line.
+//! A set of nodes is a number with bit `i` for node `i`. Shrinking can change the seed.
 //!
 //! | in a case | meaning |
 //! |---|---|
+//! | `real`, after the seed | Clocks begin, and steps overlap with syncs, as on [real nodes](self#faults). |
+//! | `lose n0-n1#2` | The message is lost. If the network duplicates it, the copy shares each fault. |
+//! | `delay n0-n1#2 1s`, `repeat …` | It arrives 1 s late, or now and again then. |
+//! | `delay-to-restart:2ms n0-n1#2 1s`, `repeat-at-restart:…` | The same, but 2 ms after n1's next restart if that is earlier. |
 //! | `lose-from n0-n1#2 90ms` | From this message on, all messages from n0 are lost for 90 ms. |
 //! | `delay-to:200ms n0-n1#2 90ms` | Those to n1 are each 200 ms late. |
 //! | `delay-at-once-to:200ms n0-n1#2 90ms` | They arrive together and in order, after 200 ms. |
 //! | `repeat-to:…`, `repeat-at-once-to:…` | They arrive, and then again in one of these ways. |
+//! | `pause n1#5 1s`, `stall …`, `isolate …`, `slow-sync …` | The fault begins after this step. After a stall, messages come before the timer. |
+//! | `crash n1#5 1s`, `lose-disk …`, `outage:5 …` | n1 is down for 1 s. It loses its disk, or crashes with n0 and n2. |
+//! | `tear:2 n1#5 1s`, `tear-sends:2 …` | It crashes after two of the step's writes, or when only its second message has left. |
+//! | `partition:5 n1#5 1s` | n0 and n2 are split from the others. |
+//! | `cut:4 n1#5 1s`, `cut-to:…`, `cut-from:…` | The link between n1 and n2 is cut, in both directions or in one. |
+//! | `disconnect:4 n1#5` | Their connection breaks. |
+//! | `drift:-300 n1` | The clock of n1 is slow by 300 parts per million. |
 //! | `instead isolate n2#4 1s` | The earlier faults end when this one begins. Delayed messages stay late. |
 //!
 //! # Stories
 //!
 //! A story has at most 60 lines: the deviations, the violation, and the messages, writes and
 //! notes that lead to them. Steps whose notes have a number from your property's error rank
-//! higher. The command that replays the failure also prints all other lines.
+//! higher. The command that replays the failure also prints all other lines, even if it passes.
 //!
 //! # Limits
 //!
 //! - The search tries the given seeds and durations, not all timings. It proves nothing beyond
 //!   the runs that its [`Report`] names.
-//! - The search opens no windows, and ends no fault early.
+//! - The search opens no windows, ends no fault early, and holds no message for a restart.
 //! - A node fails at one of its steps, at the start of `during`, or when another one crashes.
 //! - A crash during a [slow sync](World::set_sync_time) keeps a random prefix of the unsynced
 //!   writes. The search tries each prefix only for the writes of the latest step.
-//! - Disks are never lost or full. What the setup sets, such as a [drift](World::set_drift) or a
-//!   lossy [network](World::set_network), stays for the whole run. The documentation of `runtime`
-//!   lists what else differs on real nodes.
+//! - Disks are never full, and are lost only [on request](Simulation::max_lost_disks). What the
+//!   setup sets, such as a [drift](World::set_drift) or a lossy [network](World::set_network), stays
+//!   for the whole run. The documentation of `runtime` lists what else differs on real nodes.
 //! - With more than 64 nodes, faults that name other nodes treat every 64th node alike.
 //! - A run fails after a million events. A step that never returns hangs the test, which prints
 //!   the case after ten seconds.
@@ -79,6 +101,8 @@ mod chooser;
 mod command;
 mod dice;
 mod explain;
+mod offer;
+mod outcome;
 mod panics;
 mod property;
 mod report;
@@ -87,6 +111,7 @@ mod scope;
 mod search;
 mod shrink;
 mod story;
+mod strategy;
 mod watchdog;
 
 pub use property::Verdict;
@@ -94,17 +119,18 @@ pub use report::{Failure, Report};
 pub use scope::Deviation;
 
 use crate::{Codec, Context, NodeId, Process, Wire, World};
-use case::Case;
 use property::Property;
 use scope::{Kinds, Scope};
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
+use strategy::Strategy;
 use watchdog::Watchdog;
 
 type Setup<'a, P> = dyn Fn(&mut World<P>) + Sync + 'a;
 type Filter<'a, M> = dyn Fn(NodeId, NodeId, &M) -> bool + Sync + 'a;
 type Call<'a, P> = dyn Fn(&mut P, &mut Context<'_, <P as Process>::Message>) + Sync + 'a;
+type Condition<'a, P> = dyn Fn(&P) -> bool + Sync + 'a;
 type Reporter<'a, P> = dyn Fn(&World<P>, &Failure) -> String + Sync + 'a;
 
 /// A test of a protocol: its nodes, its properties, and the faults that it must survive.
@@ -149,7 +175,9 @@ pub struct Simulation<'a, P: Process> {
     within: Duration,
     scope: Scope,
     filter: Option<Box<Filter<'a, P::Message>>>,
+    is_recovering: Option<Box<Condition<'a, P>>>,
     strategy: Strategy,
+    time_limit: Option<Duration>,
     seeds: Option<Range<u64>>,
     jobs: Option<usize>,
     reporters: Vec<Box<Reporter<'a, P>>>,
@@ -160,14 +188,6 @@ struct Poke<'a, P: Process> {
     at: Duration,
     node: NodeId,
     call: Box<Call<'a, P>>,
-}
-
-#[derive(Clone, Debug)]
-enum Strategy {
-    Random,
-    Search { max_deviations: usize, max_runs: u64 },
-    Replay(Case),
-    ExactReplay(Case),
 }
 
 impl<'a, P: Process> Simulation<'a, P> {
@@ -194,7 +214,9 @@ impl<'a, P: Process> Simulation<'a, P> {
             within: Duration::from_secs(10),
             scope: Scope::default(),
             filter: None,
+            is_recovering: None,
             strategy: Strategy::Random,
+            time_limit: None,
             seeds: None,
             jobs: None,
             reporters: Vec::new(),
@@ -332,6 +354,21 @@ impl<'a, P: Process> Simulation<'a, P> {
         self
     }
 
+    /// Tells when a running node hasn't yet recovered from a restart, such as while it fetches its
+    /// state from its peers. It then counts as faulty for [`max_faulty`](Self::max_faulty), and a
+    /// [chain](self#which-runs-are-made) waits until it is up and has recovered.
+    pub fn recovering(mut self, is_recovering: impl Fn(&P) -> bool + Sync + 'a) -> Self {
+        self.is_recovering = Some(Box::new(is_recovering));
+        self
+    }
+
+    /// Lets up to this many [crashes](Deviation::Crash) of a run destroy their node's disk. The
+    /// node restarts with an empty one. The default is 0.
+    pub fn max_lost_disks(mut self, disks: usize) -> Self {
+        self.scope.max_lost_disks = disks;
+        self
+    }
+
     /// Lets only some links or kinds of messages have losses, delays and repetitions, also in
     /// windows. `filter` gets the sender, the receiver and the message. The faults of nodes still
     /// affect all messages.
@@ -342,125 +379,6 @@ impl<'a, P: Process> Simulation<'a, P> {
     ) -> Self {
         self.filter = Some(Box::new(filter));
         self
-    }
-
-    // ---- runs --------------------------------------------------------------------------------
-
-    /// Sets the seeds. The default is `0..1000`, and `0..1` for a search. If your nodes have random
-    /// timeouts, search several seeds: another one may fail with fewer deviations.
-    ///
-    /// The environment variable `LAB_SEEDS` raises the number of random runs, and never lowers it.
-    ///
-    /// # Panics
-    /// If the range is empty.
-    #[track_caller]
-    pub fn seeds(mut self, seeds: Range<u64>) -> Self {
-        assert!(!seeds.is_empty(), "the seeds {seeds:?} are empty, so nothing would be tested");
-        self.seeds = Some(seeds);
-        self
-    }
-
-    /// Replaces the random runs by a systematic search: the run without faults, then every run with
-    /// one deviation, and so on up to `max_deviations`. Each message and each step has at most one.
-    ///
-    /// The search makes at most `max_runs`. It samples evenly the level that exceeds this budget.
-    /// That isn't a failure, but the [`Report`] says so.
-    ///
-    /// ```
-    /// use labrpc::{Deviation, Simulation};
-    /// let report = Simulation::new(|world| {
-    ///     let receiver = world.add(|_| ());
-    ///     world.add(move |cx| (0..3).for_each(|_| cx.send(receiver, ())));
-    /// })
-    /// .deviations([Deviation::Lose])
-    /// .search(2, 100_000)
-    /// .check();
-    /// assert_eq!(report.runs(), 1 + 3 + 3);
-    /// assert_eq!(report.searched_up_to(), Some(2));
-    /// ```
-    ///
-    /// # Panics
-    /// If `max_runs` is 0.
-    #[track_caller]
-    pub fn search(mut self, max_deviations: usize, max_runs: u64) -> Self {
-        assert!(max_runs > 0, "a search with 0 runs would test nothing");
-        self.strategy = Strategy::Search { max_deviations, max_runs };
-        self
-    }
-
-    /// Makes only the run of a [`Failure::case`], and ignores [`sometimes`](Self::sometimes). The
-    /// [command](Failure::command) of a failure does the same through the variable `LABRPC_REPLAY`.
-    ///
-    /// A case names messages and steps by their numbers. After a change of the protocol, it may
-    /// hit other events, or none. The report warns of each deviation that hasn't happened.
-    ///
-    /// # Panics
-    /// If the text isn't a case.
-    #[track_caller]
-    pub fn replay(mut self, case: &str) -> Self {
-        match case.parse() {
-            Ok(case) => self.strategy = Strategy::Replay(case),
-            Err(why) => panic!("{why}"),
-        }
-        self
-    }
-
-    /// Like [`replay`](Self::replay), but fails unless all deviations of the case happen. Use it
-    /// for a regression test.
-    #[track_caller]
-    pub fn replay_exactly(mut self, case: &str) -> Self {
-        match case.parse() {
-            Ok(case) => self.strategy = Strategy::ExactReplay(case),
-            Err(why) => panic!("{why}"),
-        }
-        self
-    }
-
-    /// Sets the number of threads. By default, or with 0, there is one for each core.
-    pub fn jobs(mut self, threads: usize) -> Self {
-        self.jobs = (threads > 0).then_some(threads);
-        self
-    }
-
-    /// Passes the world of the failing run to `report`, with its whole [trace](World::trace), and
-    /// adds the result to the text of the failure. `.on_failure(viewer::page("run.html"))` draws
-    /// it.
-    pub fn on_failure(
-        mut self,
-        report: impl Fn(&World<P>, &Failure) -> String + Sync + 'a,
-    ) -> Self {
-        self.reporters.push(Box::new(report));
-        self
-    }
-
-    /// Makes the runs, and prints what they have covered.
-    ///
-    /// # Panics
-    /// With the story of a [failure](Self::run).
-    #[track_caller]
-    pub fn check(&self) -> Report {
-        match self.run() {
-            Ok(report) => {
-                println!("{report}");
-                if let (Some(test), Some(warning)) = (command::test_name(), report.warning()) {
-                    watchdog::warn(&format!("{test}: {warning}"));
-                }
-                report
-            }
-            Err(failure) => panic!("{failure}"),
-        }
-    }
-
-    /// Makes the runs.
-    ///
-    /// # Errors
-    /// If a property fails, if a process or a property panics, if a message can't be decoded, if
-    /// the same run gives different events, or if no run has had a fault.
-    pub fn run(&self) -> Result<Report, Box<Failure>> {
-        self.watchdog.guard(|| match command::requested_case(&|| self.tags()) {
-            Some(case) => self.run_with(&Strategy::Replay(case)),
-            None => self.run_with(&self.strategy),
-        })
     }
 }
 

@@ -267,6 +267,10 @@ impl Trace {
         self.records.iter()
     }
 
+    pub(crate) fn records_mut(&mut self) -> impl Iterator<Item = &mut Record> {
+        self.records.iter_mut()
+    }
+
     pub(crate) fn push(&mut self, record: Record) {
         if self.records.len() == self.keep {
             self.records.pop_front();

@@ -1,14 +1,16 @@
 //! The simulator: it runs the nodes and processes events in order of their time.
 //!
 //! A node acts only in *steps*; see [`World::run_step`]. The module `boots` adds nodes, `transit`
-//! sends and delivers messages, `ordered` keeps their order, `held` lets tests deliver them,
-//! `syncs` makes writes durable, `faults` contains the faults that tests can cause, `intercept`
-//! lets a simulation change single events, `timers` wakes nodes, and `inspect` returns the state.
+//! sends and delivers messages, `ordered` keeps their order, `inbox` queues them, `held` lets tests
+//! deliver them, `syncs` makes writes durable, `faults` contains the faults that tests can cause,
+//! `intercept` lets a simulation change single events, `timers` wakes nodes, and `inspect` returns
+//! the state.
 
 mod boots;
 mod errors;
 mod faults;
 mod held;
+mod inbox;
 mod inspect;
 mod intercept;
 mod node;
@@ -116,6 +118,7 @@ pub struct World<P: Process> {
     /// How long it takes until others notice a crash, or `None` if they never do.
     crash_notice: Option<Duration>,
     calls: Option<Box<Calls<P::Message>>>,
+    filters: Vec<held::Filter<P::Message>>,
     nodes: Vec<Node<P>>,
     /// Future events, by time. The `u64` is a counter, so that events at the same time happen in
     /// the order in which they were scheduled.
@@ -154,6 +157,7 @@ impl<P: Process + Clone> Clone for World<P> {
             network: self.network.clone(),
             links: self.links.clone(),
             calls: self.calls.clone(),
+            filters: self.filters.clone(),
             nodes: self.nodes.clone(),
             queue: self.queue.clone(),
             in_flight: self.in_flight.clone(),
@@ -191,6 +195,7 @@ impl<P: Process> World<P> {
             links: Links::default(),
             crash_notice: None,
             calls: None,
+            filters: Vec::new(),
             nodes: Vec::new(),
             queue: BinaryHeap::new(),
             next_in_queue: 0,

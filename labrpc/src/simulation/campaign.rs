@@ -2,16 +2,19 @@
 
 use super::case::Case;
 use super::chooser::Chooser;
-use super::dice::{Census, Dice};
+use super::dice::Dice;
+use super::offer::Census;
+use super::outcome::{Broken, Outcome, Violation};
 use super::report::{Coverage, Failure, Report};
-use super::run::{Broken, Detail, Outcome, Violation};
+use super::run::Detail;
+use super::story::Story;
 use super::{Simulation, Strategy, command};
 use crate::Process;
 use std::io::{IsTerminal, stderr};
-use std::ops::Range;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
+use std::time::Duration;
 
 /// How many runs the threads get at a time.
 pub(super) const BATCH: usize = 1_024;
@@ -28,22 +31,33 @@ const STACK_BYTES: usize = 8 << 20;
 /// The first run that has failed.
 pub(super) type Found = Box<Outcome>;
 
+/// Which failure ends the runs.
+pub(super) enum Stop {
+    AtAny,
+    /// Only this failure counts, because it is being shrunk.
+    At(Broken),
+    Never,
+}
+
+#[expect(clippy::disallowed_types, reason = "it decides how many runs are made, and changes none")]
+type RealTime = std::time::Instant;
+
 pub(super) struct Campaign<'t, 'a, P: Process> {
     pub test: &'t Simulation<'a, P>,
     pub report: Report,
-    /// The only failure that counts, while a failure is shrunk.
-    pub wanted: Option<Broken>,
+    pub stop: Stop,
+    /// When the runs have begun, and for how long they may go on.
+    time_limit: Option<(RealTime, Duration)>,
     jobs: usize,
 }
 
 impl<P: Process> Simulation<'_, P> {
     pub(super) fn run_with(&self, strategy: &Strategy) -> Result<Report, Box<Failure>> {
-        let seeds = |usual| self.seeds.clone().unwrap_or(usual);
-        let mut campaign = Campaign::new(self);
+        let mut campaign = Campaign::timed(self);
         let result = match strategy {
-            Strategy::Random => campaign.try_random(seeds(0..1_000)),
+            Strategy::Random => campaign.try_random(),
             &Strategy::Search { max_deviations, max_runs } => {
-                campaign.search(seeds(0..1), max_deviations, max_runs)
+                campaign.search(self.seeds.clone().unwrap_or(0..1), max_deviations, max_runs)
             }
             Strategy::Replay(case) | Strategy::ExactReplay(case) => campaign.replay(case),
         };
@@ -57,6 +71,13 @@ impl<P: Process> Simulation<'_, P> {
         }
     }
 
+    pub(super) fn run_all_seeds(&self) -> Report {
+        let mut campaign = Campaign { stop: Stop::Never, ..Campaign::timed(self) };
+        assert!(campaign.try_random().is_ok(), "no failure stops these runs");
+        campaign.show_progress("");
+        campaign.report
+    }
+
     pub(super) fn census(&self) -> Census {
         let mut census = Census::default();
         self.execute(&mut Chooser::counting(&self.scope, &mut census), Detail::None);
@@ -66,13 +87,24 @@ impl<P: Process> Simulation<'_, P> {
 
 impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
     pub(crate) fn new(test: &'t Simulation<'a, P>) -> Self {
-        let reached = test.sometimes.iter().map(|it| (it.name.clone(), 0)).collect();
-        let report = Report::new(&test.scope, test.filter.is_some(), reached);
+        let names = test.sometimes.iter().map(|it| it.name.as_str());
+        let report = Report::new(&test.scope, test.filter.is_some(), names);
         let cores = || thread::available_parallelism().map_or(1, usize::from);
-        Self { test, report, wanted: None, jobs: test.jobs.unwrap_or_else(cores) }
+        let jobs = test.jobs.unwrap_or_else(cores);
+        Self { test, report, stop: Stop::AtAny, time_limit: None, jobs }
     }
 
-    fn try_random(&mut self, mut seeds: Range<u64>) -> Result<(), Found> {
+    fn timed(test: &'t Simulation<'a, P>) -> Self {
+        Self { time_limit: test.time_limit.map(|it| (RealTime::now(), it)), ..Self::new(test) }
+    }
+
+    fn is_time_up(&self) -> bool {
+        self.time_limit.is_some_and(|(start, limit)| start.elapsed() >= limit)
+    }
+
+    fn try_random(&mut self) -> Result<(), Found> {
+        let usual = if self.time_limit.is_some() { 0..u64::MAX } else { 0..1_000 };
+        let mut seeds = self.test.seeds.clone().unwrap_or(usual);
         seeds.end = seeds.end.max(seeds.start.saturating_add(command::requested_runs()));
         let (test, census) = (self.test, self.test.census());
         for first in seeds.clone().step_by(BATCH) {
@@ -82,8 +114,11 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
                 let dice = Dice::new(&test.scope, seed, 0, &census);
                 test.outcome(Chooser::random(&test.scope, seed, dice))
             };
-            self.run_batch(count, &run)?;
+            if self.run_batch(count, &run)?.len() < count {
+                break;
+            }
         }
+        let seeds = seeds.start..seeds.start + self.report.runs();
         self.report.coverage = Coverage::Random { seeds };
         Ok(())
     }
@@ -92,11 +127,17 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
         let test = self.test;
         let outcomes = self.run_batch(1, &|_| test.outcome_of(case))?;
         let missed = case.missed_in(&outcomes[0].case);
-        self.report.coverage = Coverage::Replay { deviations: case.choices.len(), missed };
+        let (traced, world) = test.execute_case(case, Detail::Trace);
+        let story = Story::of(&world, &traced.effects.unwrap_or_default(), case.is_real).whole();
+        if command::is_replay_requested() {
+            println!("The whole run, without idle steps:\n{story}");
+        }
+        self.report.coverage = Coverage::Replay { deviations: case.choices.len(), missed, story };
         Ok(())
     }
 
     /// Makes the runs `0..count`, and adds them to the report up to the first one that fails.
+    /// Returns fewer outcomes if the time is up.
     pub(crate) fn run_batch(
         &mut self,
         count: usize,
@@ -105,7 +146,8 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
         let slots: Vec<OnceLock<Outcome>> = (0..count).map(|_| OnceLock::new()).collect();
         let next = AtomicUsize::new(0);
         let work = || {
-            loop {
+            // Without a single run, there would be nothing to report.
+            while !self.is_time_up() || self.report.runs() == 0 && next.load(Relaxed) == 0 {
                 let at = next.fetch_add(1, Relaxed);
                 let Some(slot) = slots.get(at) else { return };
                 let outcome = slot.get_or_init(|| self.maybe_repeat(at, run(at)));
@@ -122,8 +164,7 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
             work();
         });
         let mut outcomes = Vec::with_capacity(count);
-        for slot in slots {
-            let outcome = slot.into_inner().expect("all runs before a failure are made");
+        for outcome in slots.into_iter().map_while(OnceLock::into_inner) {
             self.report.add(&outcome);
             if self.has_failed(&outcome) {
                 return Err(outcome.into());
@@ -136,7 +177,11 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
 
     fn has_failed(&self, outcome: &Outcome) -> bool {
         let Some(violation) = &outcome.violation else { return false };
-        self.wanted.as_ref().is_none_or(|wanted| *wanted == violation.broken)
+        match &self.stop {
+            Stop::AtAny => true,
+            Stop::At(wanted) => *wanted == violation.broken,
+            Stop::Never => false,
+        }
     }
 
     /// Checks some runs of a batch for determinism.
@@ -152,7 +197,7 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
     }
 
     fn show_progress(&self, text: &str) {
-        let is_long = self.wanted.is_none() && self.report.events >= LONG;
+        let is_long = !matches!(self.stop, Stop::At(_)) && self.report.events >= LONG;
         if is_long && stderr().is_terminal() && command::test_name().is_none() {
             eprint!("\r\x1b[K{text}");
         }

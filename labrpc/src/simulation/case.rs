@@ -149,6 +149,9 @@ pub(super) enum Action {
     Lose,
     Delay,
     Repeat,
+    /// A delay that ends early, this long after the receiver's next restart.
+    DelayToRestart(Duration),
+    RepeatAtRestart(Duration),
     Pause,
     /// A pause after which the waiting messages come before the overdue timer.
     Stall,
@@ -161,6 +164,8 @@ pub(super) enum Action {
     TornSend(u64),
     /// A crash after the step, together with these nodes.
     Outage(Nodes),
+    /// A crash after the step. The node restarts with an empty disk.
+    LoseDisk,
     /// Has the nodes of one side.
     Partition(Nodes),
     Cut(Direction, Nodes),
@@ -175,13 +180,15 @@ impl Action {
     pub(crate) fn kind(self) -> Deviation {
         match self {
             Self::Lose => Deviation::Lose,
-            Self::Delay => Deviation::Delay,
-            Self::Repeat => Deviation::Repeat,
+            Self::Delay | Self::DelayToRestart(_) => Deviation::Delay,
+            Self::Repeat | Self::RepeatAtRestart(_) => Deviation::Repeat,
             Self::Pause | Self::Stall => Deviation::Pause,
             Self::Isolate => Deviation::Isolate,
-            Self::Crash | Self::TornWrite(_) | Self::TornSend(_) | Self::Outage(_) => {
-                Deviation::Crash
-            }
+            Self::Crash
+            | Self::TornWrite(_)
+            | Self::TornSend(_)
+            | Self::Outage(_)
+            | Self::LoseDisk => Deviation::Crash,
             Self::Partition(_) => Deviation::Partition,
             Self::Cut(..) => Deviation::Cut,
             Self::Disconnect(_) => Deviation::Disconnect,
@@ -233,6 +240,9 @@ impl fmt::Display for Choice {
             Action::Cut(Direction::Both, peers) => write!(f, "cut:{}", peers.0),
             Action::Disconnect(peers) => write!(f, "disconnect:{}", peers.0),
             Action::SlowSync => write!(f, "slow-sync"),
+            Action::LoseDisk => write!(f, "lose-disk"),
+            Action::DelayToRestart(lag) => write!(f, "delay-to-restart:{}", duration_text(lag)),
+            Action::RepeatAtRestart(lag) => write!(f, "repeat-at-restart:{}", duration_text(lag)),
             Action::Drift(ppm) => write!(f, "drift:{ppm}"),
             Action::Window(Window { side, fate: Fate::Lose, .. }) => {
                 write!(f, "lose-{}", side.word())
@@ -243,15 +253,22 @@ impl fmt::Display for Choice {
             }
             action => write!(f, "{}", format!("{action:?}").to_ascii_lowercase()),
         }?;
-        match self.point {
-            Point::Message { from, to, number } => write!(f, " {from}-{to}#{number}"),
-            Point::Step { node, number } => write!(f, " {node}#{number}"),
-            Point::Clock(node) => write!(f, " {node}"),
-        }?;
+        write!(f, " {}", self.point)?;
         if self.action.has_duration() {
             write!(f, " {}", duration_text(self.lasts))?;
         }
         Ok(())
+    }
+}
+
+impl fmt::Display for Point {
+    #[inline]
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Message { from, to, number } => write!(f, "{from}-{to}#{number}"),
+            Self::Step { node, number } => write!(f, "{node}#{number}"),
+            Self::Clock(node) => write!(f, "{node}"),
+        }
     }
 }
 
@@ -293,6 +310,9 @@ fn parse_action(word: &str) -> Option<Action> {
         ("lose", "") => Action::Lose,
         ("delay", "") => Action::Delay,
         ("repeat", "") => Action::Repeat,
+        ("delay-to-restart", lag) => Action::DelayToRestart(parse_time(lag)?),
+        ("repeat-at-restart", lag) => Action::RepeatAtRestart(parse_time(lag)?),
+        ("lose-disk", "") => Action::LoseDisk,
         ("pause", "") => Action::Pause,
         ("stall", "") => Action::Stall,
         ("isolate", "") => Action::Isolate,

@@ -1,7 +1,8 @@
 //! Decides at each point of a run whether it deviates.
 
 use super::case::{Action, Case, Choice, Direction, Nodes, Point};
-use super::dice::{Census, Dice, Offer, Tear};
+use super::dice::{Dice, Tear};
+use super::offer::{Census, Offer};
 use super::scope::{Deviation, Kinds, Scope};
 use crate::NodeId;
 use std::time::Duration;
@@ -66,29 +67,40 @@ impl<'a> Chooser<'a> {
         if offer.kinds.is_empty() {
             return None;
         }
-        self.points += 1;
-        match &mut self.source {
-            Source::Script(script) => {
-                if let Some(choice) = find(script, offer.point) {
-                    let is_possible = match choice.action {
-                        Action::TornWrite(_) => false,
-                        Action::Drift(ppm) => ppm.abs() <= self.scope.max_drift_ppm,
-                        action => offer.kinds.has(action.kind()),
-                    };
-                    return is_possible.then_some(choice);
-                }
-                if self.branches.is_some() {
-                    for kind in offer.kinds.iter() {
-                        self.branch(&offer, kind);
-                    }
-                }
-                None
+        let is_free = !offer.is_copy && !offer.must_take_over;
+        self.points += u64::from(is_free);
+        let choice = match &mut self.source {
+            Source::Script(script) => find(script, offer.point),
+            // A replay knows a message only by its number, so a copy shares its fate.
+            Source::Random(_) if offer.is_copy => {
+                self.case.choices.iter().rfind(|it| it.point == offer.point).copied()
             }
             Source::Random(dice) => dice.choose(&offer),
             Source::Counting(census) => {
                 census.add(&offer);
                 None
             }
+        };
+        if choice.is_none() && is_free && self.branches.is_some() {
+            for kind in offer.kinds.iter() {
+                self.branch(&offer, kind);
+            }
+        }
+        choice.filter(|it| self.is_possible(*it, &offer))
+    }
+
+    #[inline]
+    fn is_possible(&self, choice: Choice, offer: &Offer) -> bool {
+        if offer.must_take_over && !choice.takes_over {
+            return false;
+        }
+        match choice.action {
+            Action::TornWrite(_) => false,
+            // Shrinking can move such a crash to a point that has no sends of its own.
+            Action::TornSend(_) if offer.sends == 0 => false,
+            Action::LoseDisk if !offer.may_lose_disk => false,
+            Action::Drift(ppm) => ppm.abs() <= self.scope.max_drift_ppm,
+            action => offer.kinds.has(action.kind()),
         }
     }
 
@@ -130,9 +142,12 @@ impl<'a> Chooser<'a> {
     }
 
     /// Notes that a choice has taken effect. The search extends a case only at later points, so it
-    /// makes each run once.
+    /// makes each run once. Returns false if the case has the choice already.
     #[inline]
-    pub(crate) fn on_applied(&mut self, choice: Choice) {
+    pub(crate) fn on_applied(&mut self, choice: Choice) -> bool {
+        if self.case.choices.contains(&choice) {
+            return false;
+        }
         self.case.choices.push(choice);
         if let Some(branches) = &mut self.branches {
             branches.clear();
@@ -140,6 +155,7 @@ impl<'a> Chooser<'a> {
         if let Source::Random(dice) = &mut self.source {
             dice.on_applied();
         }
+        true
     }
 
     /// Adds the forms of a kind that a search tries.
@@ -159,6 +175,9 @@ impl<'a> Chooser<'a> {
             Deviation::Isolate => add(Action::Isolate),
             Deviation::Crash => {
                 add(Action::Crash);
+                if offer.may_lose_disk {
+                    add(Action::LoseDisk);
+                }
                 // Either the first receivers or the last ones get their messages.
                 let sends = offer.sends.min(64);
                 for count in 1..sends {

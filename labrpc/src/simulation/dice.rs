@@ -5,14 +5,20 @@
 //! [classes](Class) of points. An aim holds for the whole run, such as "cut off every second node
 //! that is elected". So a chain of faults at rare moments takes one lucky draw, and not one each.
 //!
-//! Half of the seeds draw a [`Chain`] instead. Only chains have windows.
+//! Half of the seeds draw a [`Chain`] instead. Only chains have windows. Two seeds in five
+//! also aim at [`Restarts`].
 
 mod chain;
+mod restarts;
 
 use super::case::{Action, Choice, Direction, Fate, Nodes, Point, Window};
+use super::offer::{Census, Class, MESSAGE_CLASSES, Offer};
 use super::scope::{Deviation, Kinds, Scope};
-use crate::{Fingerprint, NodeId, Rng, SimTime, Writes};
+use crate::id::NodeId;
+use crate::rng::Rng;
+use crate::time::SimTime;
 use chain::{Chain, Fault};
+use restarts::Restarts;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -21,99 +27,11 @@ use std::time::Duration;
 const PERIODS: u32 = 16;
 const BUDGET: u32 = 24;
 
-const MESSAGE_CLASSES: usize = 32;
-const CLASSES: usize = 128;
-
-/// A point at which a run can deviate.
-#[derive(Clone, Copy)]
-pub(super) struct Offer {
-    pub point: Point,
-    pub kinds: Kinds,
-    pub class: Option<Class>,
-    /// How many messages the step has sent.
-    pub sends: usize,
-    /// How many nodes the world has.
-    pub nodes: usize,
-    pub at: SimTime,
-}
-
-impl Offer {
-    #[inline]
-    pub(crate) fn node(&self) -> NodeId {
-        match self.point {
-            Point::Message { to: node, .. } | Point::Step { node, .. } | Point::Clock(node) => node,
-        }
-    }
-}
-
 /// A crash that waits for a step with more than `spared_writes`.
 #[derive(Clone, Copy)]
 pub(super) struct Tear {
     pub choice: Choice,
     pub spared_writes: u32,
-}
-
-/// Points that look alike. It is a short hash, so a few others share it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Class(usize);
-
-impl Class {
-    /// The moment from which nodes can fail.
-    pub(crate) const BEGIN: Self = Self(MESSAGE_CLASSES);
-
-    /// The first byte of an enum is its variant.
-    #[inline]
-    pub(crate) fn of_message(bytes: &[u8]) -> Self {
-        Self(bytes.first().map_or(0, |it| usize::from(*it)) % MESSAGE_CLASSES)
-    }
-
-    /// Tells steps apart by the kinds of their notes and writes. Other steps have no class.
-    #[inline]
-    pub(crate) fn of_step(notes: u64, writes: Writes, is_boot: bool) -> Option<Self> {
-        if notes == 0 && writes.count == 0 && !is_boot {
-            return None;
-        }
-        let traits = [is_boot, writes.count > 1, writes.snapshot, writes.log_from.is_some()];
-        let mut hash = Fingerprint::default();
-        hash.word(notes);
-        hash.word(traits.iter().fold(0, |bits, it| bits << 1 | u64::from(*it)));
-        let step_classes = (CLASSES - MESSAGE_CLASSES) as u64;
-        Some(Self(MESSAGE_CLASSES + (hash.value() % step_classes) as usize))
-    }
-}
-
-/// Counts the points of a run without faults. Random runs scale their rates by it.
-pub(super) struct Census {
-    points: u64,
-    classes: [u64; CLASSES],
-    has_slow_syncs: bool,
-    nodes: usize,
-    pub has_messages: bool,
-}
-
-impl Default for Census {
-    #[inline]
-    fn default() -> Self {
-        Self {
-            points: 0,
-            classes: [0; CLASSES],
-            has_slow_syncs: false,
-            nodes: 1,
-            has_messages: false,
-        }
-    }
-}
-
-impl Census {
-    #[inline]
-    pub(crate) fn add(&mut self, offer: &Offer) {
-        self.points += 1;
-        self.nodes = offer.nodes;
-        self.has_slow_syncs |= offer.kinds.has(Deviation::SlowSync);
-        if let Some(Class(class)) = offer.class {
-            self.classes[class] += 1;
-        }
-    }
 }
 
 /// Causes deviations of one kind.
@@ -165,6 +83,7 @@ pub(super) struct Dice<'a> {
     /// The hits whose [lag](Rule::lag) is running, with the points of their faults.
     lagging: Vec<(Point, Rule)>,
     chain: Option<Chain>,
+    restarts: Option<Restarts>,
     period_end: SimTime,
     budget: u32,
 }
@@ -189,6 +108,7 @@ impl<'a> Dice<'a> {
             aims: Vec::with_capacity(16),
             lagging: Vec::new(),
             chain: None,
+            restarts: Restarts::draw(scope, census.nodes, seed),
             period_end: SimTime::ZERO,
             budget: BUDGET,
         };
@@ -201,12 +121,17 @@ impl<'a> Dice<'a> {
                 dice.tears = Some(Rule::draw(kind, 4, census.points, scope, &mut rng));
             }
         }
-        let has_victims =
+        let may_fail =
             scope.max_faulty != Some(0) && scope.nodes.as_ref().is_none_or(|it| !it.is_empty());
-        if has_victims && census.has_messages && rng.chance(1, 2) {
+        if may_fail && census.has_messages && (rng.chance(1, 2) || dice.victim().is_some()) {
             dice.begin_chain(&mut rng);
         }
         dice
+    }
+
+    #[inline]
+    fn victim(&self) -> Option<NodeId> {
+        self.restarts.as_ref()?.victim
     }
 
     /// Replaces the rules by a chain. Some runs keep those for single messages and for tears.
@@ -217,8 +142,10 @@ impl<'a> Dice<'a> {
             kinds.set(Deviation::SlowSync, false);
         }
         self.chain = Chain::draw(kinds, self.census.nodes, rng, &mut self.rng);
-        if self.chain.is_none() {
-            return;
+        let victim = self.victim();
+        let Some(chain) = &mut self.chain else { return };
+        if let Some(victim) = victim {
+            chain.add_crashes_of(victim);
         }
         self.has_drift = rng.chance(2, 3);
         self.long_faults = rng.pick(&[2..9, 4..17, 4..17, 8..25, 8..25, 16..33]).cloned();
@@ -271,9 +198,15 @@ impl<'a> Dice<'a> {
         } else if self.budget == 0 {
             None
         } else if let Some(chain) = &mut self.chain
-            && let Some(fault) = chain.take(offer.point, offer.kinds, &mut self.rng)
+            && let Some(fault) = chain.take(offer, &mut self.rng)
         {
             return Some(self.draw_chained(offer, fault));
+        } else if offer.must_take_over {
+            None
+        } else if let Some(restarts) = &self.restarts
+            && let Some(choice) = restarts.choose(offer, self.scope, self.census, &mut self.rng)
+        {
+            return Some(choice);
         } else {
             self.aimed_hit(offer).or_else(|| self.scattered_hit(offer))
         };
@@ -295,9 +228,14 @@ impl<'a> Dice<'a> {
             }
         };
         let mut choice = self.draw_choice(offer.point, action, None);
-        if fault.kind == Deviation::Crash && self.rng.chance(1, 3) {
+        let has_victim = self.victim().is_some();
+        if fault.kind == Deviation::Crash && (has_victim || self.rng.chance(1, 3)) {
             // The node is back, without its memory, while the earlier faults go on.
             choice.lasts = self.scope.durations[0];
+            if has_victim {
+                choice.lasts = restarts::draw_short(self.scope, &mut self.rng);
+            }
+            choice.takes_over = offer.must_take_over;
         } else {
             choice.takes_over = fault.takes_over && action.has_duration();
         }
@@ -371,6 +309,7 @@ impl<'a> Dice<'a> {
             Deviation::Pause if rng.chance(1, 2) => Action::Stall,
             Deviation::Pause => Action::Pause,
             Deviation::Isolate => Action::Isolate,
+            Deviation::Crash if offer.may_lose_disk && rng.chance(1, 4) => Action::LoseDisk,
             Deviation::Crash => match rng.below(16) {
                 0 => Action::Outage(all),
                 1 => Action::Outage(some),

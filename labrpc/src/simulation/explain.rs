@@ -1,8 +1,9 @@
 //! Turns a failed run into a [`Failure`].
 
 use super::case::Case;
-use super::report::{Failure, Report, count};
-use super::run::{Broken, Detail, Outcome, Violation};
+use super::outcome::{Broken, Outcome, Violation};
+use super::report::{Failure, Report, Tally, count};
+use super::run::Detail;
 use super::story::{Ending, Story};
 use super::{Simulation, Strategy, command};
 use crate::{Fingerprint, Process, Record, first_difference};
@@ -127,20 +128,19 @@ impl<P: Process> Simulation<'_, P> {
         case: &Case,
         runs: u64,
     ) -> Box<Failure> {
-        let (property, headline) = match broken {
-            Broken::Always(name) => (&name[..], format!("always {name:?} is violated")),
+        let headline = match broken {
+            Broken::Always(name) => format!("always {name:?} is violated"),
             Broken::Eventually(name) => {
-                let time = self.within;
-                (&name[..], format!("eventually {name:?} hasn't held in {time:?} without faults"))
+                format!("eventually {name:?} hasn't held in {:?} without faults", self.within)
             }
-            Broken::Finally(name) => (&name[..], format!("finally {name:?} is violated")),
-            Broken::Decoding => ("messages can be decoded", "an encoding is broken".into()),
-            Broken::Panic(place) => ("no panic", format!("the code panics at {place}")),
-            Broken::Endless => ("the run ends", "the run doesn't end".into()),
-            Broken::Determinism => ("determinism", "the same run gives different results".into()),
+            Broken::Finally(name) => format!("finally {name:?} is violated"),
+            Broken::Decoding => "an encoding is broken".into(),
+            Broken::Panic(place) => format!("the code panics at {place}"),
+            Broken::Endless => "the run doesn't end".into(),
+            Broken::Determinism => "the same run gives different results".into(),
         };
         Box::new(Failure {
-            property: property.into(),
+            property: broken.property().into(),
             reason: if reason.is_empty() {
                 headline
             } else {
@@ -190,7 +190,7 @@ impl<P: Process> Simulation<'_, P> {
                 `faulty_nodes` or `faulty_messages`";
             return Err(report.failure("faults are possible", reason.into()));
         }
-        if let Some((name, _)) = report.reached.iter().find(|(_, runs)| *runs == 0) {
+        if let Some(Tally { name, .. }) = report.reached.iter().find(|it| it.runs == 0) {
             let remedy = "make more runs, or change the setup or the faults so that it can";
             return Err(
                 report.failure(name, format!("sometimes {name:?} has never held: {remedy}"))

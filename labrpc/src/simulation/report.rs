@@ -1,7 +1,8 @@
 //! The results of a simulation.
 
+use super::case::Case;
 use super::command::SEEDS;
-use super::run::Outcome;
+use super::outcome::Outcome;
 use super::scope::{Deviation, Kinds, Scope};
 use crate::Fingerprint;
 use std::fmt;
@@ -21,16 +22,40 @@ pub struct Report {
     /// At how many points a deviation was possible.
     points: u64,
     deviations: [u64; Deviation::ALL.len()],
-    /// In how many runs each `sometimes` has held.
-    pub(super) reached: Vec<(String, u64)>,
+    /// The runs in which each `sometimes` has held.
+    pub(super) reached: Vec<Tally>,
+    /// The runs in which each property has failed.
+    failed: Vec<Tally>,
     fingerprint: Fingerprint,
+}
+
+/// Counts the runs with the same result of a property.
+#[derive(Clone, Debug)]
+pub(super) struct Tally {
+    pub name: String,
+    pub runs: u64,
+    /// The first of them with the fewest deviations.
+    shortest: Option<Case>,
+}
+
+impl Tally {
+    fn new(name: &str) -> Self {
+        Self { name: name.into(), runs: 0, shortest: None }
+    }
+
+    fn add(&mut self, case: &Case) {
+        self.runs += 1;
+        if self.shortest.as_ref().is_none_or(|it| case.choices.len() < it.choices.len()) {
+            self.shortest = Some(case.clone());
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
 pub(super) enum Coverage {
     Random { seeds: Range<u64> },
     Search { seeds: Range<u64>, durations: Vec<Duration>, levels: Vec<Level> },
-    Replay { deviations: usize, missed: Vec<String> },
+    Replay { deviations: usize, missed: Vec<String>, story: String },
 }
 
 /// The runs with a certain number of deviations.
@@ -43,7 +68,11 @@ pub(super) struct Level {
 
 impl Report {
     #[inline]
-    pub(super) fn new(scope: &Scope, has_filter: bool, reached: Vec<(String, u64)>) -> Self {
+    pub(super) fn new<'a>(
+        scope: &Scope,
+        has_filter: bool,
+        sometimes: impl Iterator<Item = &'a str>,
+    ) -> Self {
         Self {
             coverage: Coverage::Random { seeds: 0..0 },
             scope: scope.describe(has_filter),
@@ -53,7 +82,8 @@ impl Report {
             delivered: 0,
             points: 0,
             deviations: [0; Deviation::ALL.len()],
-            reached,
+            reached: sometimes.map(Tally::new).collect(),
+            failed: Vec::new(),
             fingerprint: Fingerprint::default(),
         }
     }
@@ -66,8 +96,18 @@ impl Report {
         for choice in &outcome.case.choices {
             self.deviations[choice.action.kind() as usize] += 1;
         }
-        for ((_, runs), is_reached) in self.reached.iter_mut().zip(&outcome.reached) {
-            *runs += u64::from(*is_reached);
+        for (tally, is_reached) in self.reached.iter_mut().zip(&outcome.reached) {
+            if *is_reached {
+                tally.add(&outcome.case);
+            }
+        }
+        if let Some(violation) = &outcome.violation {
+            let name = violation.broken.property();
+            let place = self.failed.iter().position(|it| it.name == name).unwrap_or_else(|| {
+                self.failed.push(Tally::new(name));
+                self.failed.len() - 1
+            });
+            self.failed[place].add(&outcome.case);
         }
         self.fingerprint.word(outcome.fingerprint);
     }
@@ -133,6 +173,25 @@ impl Report {
         self.runs
     }
 
+    /// Returns how many runs have failed. That is 0 except after
+    /// [`count_failures`](crate::Simulation::count_failures).
+    pub fn failed_runs(&self) -> u64 {
+        self.failed.iter().map(|it| it.runs).sum()
+    }
+
+    /// Returns the case of a run in which the `sometimes` of this name has held, or the property of
+    /// this name has failed. [Replay](crate::Simulation::replay) it to get its story.
+    pub fn example(&self, name: &str) -> Option<String> {
+        let tally = self.reached.iter().chain(&self.failed).find(|it| it.name == name)?;
+        tally.shortest.as_ref().map(Case::to_string)
+    }
+
+    /// Returns the whole story of a [replay](crate::Simulation::replay), or `None` for other runs.
+    pub fn story(&self) -> Option<&str> {
+        let Coverage::Replay { story, .. } = &self.coverage else { return None };
+        Some(story)
+    }
+
     /// Returns how many messages these runs have delivered.
     pub fn delivered(&self) -> u64 {
         self.delivered
@@ -171,6 +230,13 @@ impl Report {
     fn write_coverage(&self, f: &mut dyn fmt::Write) -> fmt::Result {
         let runs = count(self.runs, "run");
         match &self.coverage {
+            Coverage::Random { seeds } if !self.failed.is_empty() => {
+                let failed = self.failed_runs();
+                writeln!(f, "{failed} of {runs} with random faults failed, seeds {seeds:?}")?;
+                for Tally { name, runs, .. } in &self.failed {
+                    writeln!(f, "  {name:?}: in {}", count(*runs, "run"))?;
+                }
+            }
             Coverage::Random { seeds } => {
                 writeln!(f, "no failure in {runs} with random faults, seeds {seeds:?}")?;
                 let more = self.runs.saturating_mul(100);
@@ -211,7 +277,7 @@ impl Report {
             write!(f, "{separator}{number} {kind:?}")?;
             separator = ", ";
         }
-        for (name, runs) in &self.reached {
+        for Tally { name, runs, .. } in &self.reached {
             write!(f, "\n  sometimes {name:?}: in {}", count(*runs, "run"))?;
         }
         let messages = count(self.delivered, "message");

@@ -1,17 +1,23 @@
 //! Makes one run: applies the deviations that a chooser wants, and checks the properties.
 
 mod deviations;
+mod restarts;
+mod room;
 mod windows;
 
 use super::case::Case;
 use super::chooser::Chooser;
-use super::dice::{Class, Tear};
+use super::dice::Tear;
+use super::offer::Class;
+use super::outcome::{Broken, Outcome, Violation};
 use super::property::{Monitor, Property};
 use super::story::Effects;
 use super::watchdog::Watch;
 use super::{Simulation, panics};
 use crate::{Network, NodeId, Process, SimTime, Trace, World};
 use deviations::Step;
+use restarts::Late;
+use room::Told;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::ops::Range;
@@ -33,53 +39,6 @@ pub(super) enum Detail {
         event: u64,
         property: usize,
     },
-}
-
-/// The way in which a run has failed. Shrinking keeps it.
-#[derive(Clone, PartialEq, Eq)]
-pub(super) enum Broken {
-    Always(String),
-    Eventually(String),
-    Finally(String),
-    /// With its place in the code.
-    Panic(String),
-    Endless,
-    Decoding,
-    Determinism,
-}
-
-#[derive(Clone)]
-pub(super) struct Violation {
-    pub broken: Broken,
-    pub reason: String,
-}
-
-impl Violation {
-    pub(crate) const NOT_DETERMINISTIC: Self =
-        Self { broken: Broken::Determinism, reason: String::new() };
-}
-
-pub(super) struct Outcome {
-    /// Has the deviations that have really happened.
-    pub case: Case,
-    pub violation: Option<Violation>,
-    /// Whether each `sometimes` has held.
-    pub reached: Vec<bool>,
-    pub fingerprint: u64,
-    pub events: u64,
-    pub delivered: u64,
-    /// See [`Chooser::points`].
-    pub points: u64,
-    /// The number of [`Chooser::branches`].
-    pub branches: u64,
-    /// `None` without a trace.
-    pub effects: Option<Box<Effects>>,
-}
-
-impl Outcome {
-    pub(crate) fn breaks(&self, broken: &Broken) -> bool {
-        self.violation.as_ref().is_some_and(|it| it.broken == *broken)
-    }
 }
 
 /// What a run does at a given time.
@@ -114,6 +73,12 @@ impl Task {
 #[derive(Clone, Default)]
 struct NodeState {
     next_step: u64,
+    /// The number of the step in which it has last booted.
+    boot_step: u64,
+    /// Whether the setup has left it down, paused or cut off.
+    has_setup_fault: bool,
+    /// The messages that arrive early if it restarts.
+    late: Vec<Late>,
     /// The crash that waits for a step with writes.
     tear: Option<Tear>,
     /// The links that its deviation has cut.
@@ -145,6 +110,11 @@ struct Run<'r, 'a, 'c, P: Process> {
     nodes: Vec<NodeState>,
     windows: Vec<OpenWindow>,
     tasks: BinaryHeap<Reverse<(SimTime, Task)>>,
+    /// The deviations that may still last, if there is a trace.
+    told: Vec<Told>,
+    /// Whether the earlier faults are ending for a new one. No other may begin meanwhile.
+    is_making_room: bool,
+    lost_disks: usize,
     events: u64,
     detail: Detail,
 }
@@ -170,7 +140,7 @@ impl<P: Process> Simulation<'_, P> {
         let result = panics::catch(detail != Detail::TraceAndPanic, &mut || {
             (self.setup)(&mut world);
             if has_trace {
-                seen.effects = Some(Box::new(Effects::after_setup(&world)));
+                seen.effects = Some(Box::new(Effects::after_setup(&mut world)));
             }
             let run = Run::new(self, &mut world, chooser, &mut seen, &watch, detail);
             violation = run.finish().err();
@@ -234,6 +204,9 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
             nodes: vec![NodeState::default(); nodes],
             windows: Vec::new(),
             tasks: BinaryHeap::with_capacity(16),
+            told: Vec::new(),
+            is_making_room: false,
+            lost_disks: 0,
             events: 0,
             detail,
         }
@@ -245,6 +218,9 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
         self.schedule(self.test.scope.during.end, Task::Wait);
         for (number, poke) in self.test.pokes.iter().enumerate() {
             self.schedule(poke.at, Task::Poke(number));
+        }
+        for node in self.world.ids() {
+            self.nodes[node.index()].has_setup_fault = self.has_fault(node);
         }
         self.check_decoding()?;
         self.world.take_note_kinds();
@@ -340,7 +316,7 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
         let Some(due) = self.world.next_due(limit) else {
             return self.world.halted().map_or(Ok(false), |why| endless(why.into()));
         };
-        if self.lets_pass(due) {
+        if self.lets_pass(due)? {
             self.step(due.node, |world| world.process(due))?;
             if !self.test.pokes.is_empty() {
                 self.make_pokes(due.node)?;
@@ -360,14 +336,7 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
                     self.begin_deviations(node)?;
                 }
             }
-            Task::Restart(node) => {
-                self.nodes[node.index()].is_poked = false;
-                if let Some(effects) = &mut self.seen.effects {
-                    effects.before_restart(node, self.world.disk(node));
-                }
-                self.step(node, |world| world.restart(node).expect("no deviation loses a disk"))?;
-                self.make_pokes(node)?;
-            }
+            Task::Restart(node) => self.restart(node)?,
             Task::Resume(node) => {
                 self.world.resume(node);
                 self.make_pokes(node)?;
@@ -443,7 +412,7 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
         }
         let writes = if has_run { self.world.writes(node) } else { 0 };
         if let Some(effects) = &mut self.seen.effects {
-            effects.add_step(self.world, node, event, writes);
+            effects.add_step(self.world, node, state.next_step, event, writes);
         }
         let notes = self.world.take_note_kinds();
         let class = Class::of_step(notes, self.world.disk(node).writes(), was_down);

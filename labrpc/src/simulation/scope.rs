@@ -24,6 +24,7 @@ pub enum Deviation {
     Isolate,
     /// A node crashes, and restarts later. It crashes after a step, or within one: before its first
     /// write, after any of its writes, or between two sends. In random runs, others may crash too.
+    /// It can [lose its disk](crate::Simulation::max_lost_disks), if the test allows that.
     Crash,
     /// The nodes are [split](crate::World::partition) into two random groups. The search leaves
     /// this out.
@@ -107,6 +108,7 @@ pub(super) struct Scope {
     /// `None` stands for all nodes.
     pub nodes: Option<Vec<NodeId>>,
     pub max_faulty: Option<usize>,
+    pub max_lost_disks: usize,
 }
 
 impl Default for Scope {
@@ -118,6 +120,7 @@ impl Default for Scope {
             durations: vec![Duration::from_millis(20), Duration::from_millis(500)],
             nodes: None,
             max_faulty: None,
+            max_lost_disks: 0,
         }
     }
 }
@@ -182,6 +185,9 @@ impl Scope {
         }
         if let Some(most) = self.max_faulty {
             let _ = write!(text, "; at most {most} faulty at a time");
+        }
+        if self.max_lost_disks > 0 {
+            let _ = write!(text, "; lost disks up to {}", self.max_lost_disks);
         }
         if self.kinds().has(Deviation::Drift) {
             let _ = write!(text, "; drift up to {}%", f64::from(self.max_drift_ppm) / 1e4);

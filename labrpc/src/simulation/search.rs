@@ -7,8 +7,9 @@
 use super::campaign::{BATCH, Campaign, Found};
 use super::case::{Case, Choice};
 use super::chooser::Chooser;
+use super::outcome::{Outcome, Violation};
 use super::report::{Coverage, Level};
-use super::run::{Detail, Outcome, Violation};
+use super::run::Detail;
 use crate::{Process, Rng};
 use std::mem;
 use std::ops::Range;
@@ -66,10 +67,9 @@ impl<P: Process> Campaign<'_, '_, P> {
                 parents: Vec::new(),
                 children: 0,
             };
-            if deviations == 0 {
-                for seed in seeds.start..seeds.start + all.min(max_runs) {
-                    self.visit(&mut sweep, Case::without_faults(seed))?;
-                }
+            while deviations == 0 && sweep.level.made < all.min(sweep.budget) {
+                let seed = seeds.start + sweep.level.made;
+                self.visit(&mut sweep, Case::without_faults(seed))?;
             }
             self.visit_children(&mut sweep, parents)?;
             self.run_waiting(&mut sweep)?;
@@ -126,7 +126,13 @@ impl<P: Process> Campaign<'_, '_, P> {
         let (test, cases) = (self.test, mem::take(&mut sweep.waiting));
         let chooser = if sweep.is_last { Chooser::scripted } else { Chooser::branching };
         let run = |at: usize| test.outcome(chooser(&test.scope, &cases[at]));
-        for Outcome { case, fingerprint, branches, .. } in self.run_batch(cases.len(), &run)? {
+        let outcomes = self.run_batch(cases.len(), &run)?;
+        if outcomes.len() < cases.len() {
+            // The time is up.
+            sweep.level.made -= (cases.len() - outcomes.len()) as u64;
+            sweep.budget = 0;
+        }
+        for Outcome { case, fingerprint, branches, .. } in outcomes {
             if branches > 0 && sweep.budget > sweep.level.all {
                 sweep.parents.push(Parent { case, fingerprint, children: branches });
             }

@@ -2,11 +2,11 @@
 //! result is the same on each machine.
 
 use super::Simulation;
-use super::campaign::Campaign;
+use super::campaign::{Campaign, Stop};
 use super::case::{Action, Case, Choice, Point, Window};
 use super::chooser::Chooser;
 use super::dice::Dice;
-use super::run::{Broken, Outcome};
+use super::outcome::{Broken, Outcome};
 use super::scope::Scope;
 use crate::{Process, Rng};
 use std::time::Duration;
@@ -47,7 +47,7 @@ impl<P: Process> Simulation<'_, P> {
         let events = self.outcome_of(&Case::without_faults(seed)).events.max(best.events);
         let runs = FURTHER_EFFORT / (events + SETUP_EFFORT);
         let mut campaign = Campaign::new(self);
-        campaign.wanted = Some(broken.clone());
+        campaign.stop = Stop::At(broken.clone());
         match campaign.search(seed..seed + 1, best.case.choices.len(), runs) {
             Err(other) if other.breaks(broken) && size(&other) < size(&best) => *other,
             _ => best,
@@ -197,8 +197,14 @@ fn simpler_forms(choice: Choice, shortest: Duration) -> Vec<Choice> {
         forms.push(Choice { takes_over: false, ..choice });
     }
     match choice.action {
-        Action::TornWrite(_) | Action::TornSend(_) | Action::Outage(_) => {
+        Action::TornWrite(_) | Action::TornSend(_) | Action::Outage(_) | Action::LoseDisk => {
             forms.push(Choice { action: Action::Crash, ..choice });
+        }
+        Action::DelayToRestart(lag) if !lag.is_zero() => {
+            forms.push(Choice { action: Action::DelayToRestart(Duration::ZERO), ..choice });
+        }
+        Action::RepeatAtRestart(lag) if !lag.is_zero() => {
+            forms.push(Choice { action: Action::RepeatAtRestart(Duration::ZERO), ..choice });
         }
         Action::Stall => forms.push(Choice { action: Action::Pause, ..choice }),
         Action::Window(window) => {

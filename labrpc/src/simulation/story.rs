@@ -6,7 +6,7 @@ mod relevance;
 mod wording;
 
 pub(super) use effects::Effects;
-pub(super) use wording::{DEVIATION, THIS_STEP, describe, list, list_sends, moment};
+pub(super) use wording::{DEVIATION, THIS_STEP, UNSENT, describe, list, list_sends, moment};
 
 use crate::{Process, SimTime, World};
 use lines::{Line, Role};
@@ -121,6 +121,9 @@ impl Story {
                 text.push_str("; ");
                 push_part(text, part, max_width);
             }
+        }
+        if !line.points.is_empty() {
+            let _ = write!(text, " [{}]", line.points);
         }
         text.push('\n');
     }

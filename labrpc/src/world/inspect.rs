@@ -254,15 +254,26 @@ impl<P: Process> World<P> {
         digest: u64,
         event: impl FnOnce() -> Event,
     ) {
+        self.add_to_fingerprint(code, node, details, digest);
+        if self.trace.is_on() {
+            let record = Record { number: self.events, at: self.now, node, event: event() };
+            self.trace.push(record);
+        }
+    }
+
+    #[inline]
+    pub(super) fn add_to_fingerprint(
+        &mut self,
+        code: EventCode,
+        node: Option<NodeId>,
+        details: u64,
+        digest: u64,
+    ) {
         self.events += 1;
         let node_code = node.map_or(u64::from(u16::MAX), |id| id.index() as u64);
         self.fingerprint.word(self.now.as_nanos());
         self.fingerprint.word(code as u64 | node_code << 8 | details << 24);
         self.fingerprint.word(digest);
-        if self.trace.is_on() {
-            let record = Record { number: self.events, at: self.now, node, event: event() };
-            self.trace.push(record);
-        }
     }
 
     pub(super) fn flush_notes(&mut self, id: NodeId) {

@@ -7,6 +7,7 @@ use crate::process::Process;
 use crate::time::SimTime;
 use crate::trace::{Event, Loss, Record};
 use crate::world::CrashPoint;
+use std::cmp::Reverse;
 use std::time::Duration;
 
 /// What only the world of a simulation has.
@@ -20,6 +21,8 @@ pub(super) struct Simulated {
     pub originals: Vec<(Vec<u8>, String)>,
     /// Describes the first of these that has arrived.
     garbled: Option<String>,
+    /// The sender and the number of the latest message that a node has handled.
+    pub delivered: Option<(NodeId, u64)>,
 }
 
 impl Simulated {
@@ -51,6 +54,8 @@ pub(crate) struct Arriving {
     pub number: u64,
     /// When it was due. On an ordered link, it may have waited for others since then.
     pub due: SimTime,
+    /// Whether this is the later one of two that the network has made of a message.
+    pub is_copy: bool,
     slot: u32,
 }
 
@@ -105,10 +110,18 @@ impl<P: Process> World<P> {
     /// Returns the message of an event, unless it is lost anyway or was claimed before.
     pub(crate) fn claim(&mut self, due: Due) -> Option<Arriving> {
         let QueuedEvent::Arrival(slot) = due.event else { return None };
-        let number = self.in_flight[slot as usize].as_mut()?.number.take()?;
-        let flight @ &InFlight { from, to, .. } = self.flight(slot);
-        let message = Arriving { from, to, number, due: due.at, slot };
+        if std::mem::replace(&mut self.in_flight[slot as usize].as_mut()?.is_claimed, true) {
+            return None;
+        }
+        let flight @ &InFlight { from, to, number, is_copy, .. } = self.flight(slot);
+        let message = Arriving { from, to, number: number?, due: due.at, is_copy, slot };
         self.loss_on_arrival(flight).is_none().then_some(message)
+    }
+
+    /// Returns whether the sender has crashed since it sent the message.
+    pub(crate) fn has_outlived_sender(&self, message: Arriving) -> bool {
+        let sender = &self.nodes[message.from.index()];
+        sender.process.is_none() || sender.life != self.flight(message.slot).from_life
     }
 
     pub(crate) fn bytes(&self, message: Arriving) -> &[u8] {
@@ -130,16 +143,26 @@ impl<P: Process> World<P> {
 
     /// Delays a message. Unless its link is ordered, it survives cuts and restarts meanwhile.
     pub(crate) fn delay(&mut self, Arriving { from, to, slot, .. }: Arriving, time: Duration) {
-        if let Some(flight) = &mut self.in_flight[slot as usize] {
-            (flight.across_lives, flight.ignores_changes) = (!self.links.are_ordered, true);
-        }
+        self.let_survive(slot);
         self.arrive_again(from, to, &[slot], self.now + time);
     }
 
-    pub(crate) fn repeat(&mut self, message: Arriving, time: Duration) {
+    /// Returns a copy of a message, which must be [delayed](World::delay).
+    pub(crate) fn copy(&mut self, message: Arriving) -> Arriving {
         self.totals.copies += 1;
-        let slot = self.store(self.flight(message.slot).clone());
-        self.delay(Arriving { slot, ..message }, time);
+        Arriving { slot: self.store(self.flight(message.slot).clone()), ..message }
+    }
+
+    /// Lets a delayed message on an unordered link arrive at an earlier time.
+    pub(crate) fn hasten(&mut self, message: Arriving, at: SimTime) {
+        let arrival = QueuedEvent::Arrival(message.slot);
+        self.queue.retain(|Reverse((_, _, event))| *event != arrival);
+        self.schedule(at, arrival);
+    }
+
+    /// Returns the sender and the number of the message that the latest step has handled.
+    pub(crate) fn take_delivered(&mut self) -> Option<(NodeId, u64)> {
+        self.simulated.as_mut()?.delivered.take()
     }
 
     /// Plans a crash for the next step with more than `spared_writes`. Unlike
@@ -187,11 +210,12 @@ impl<P: Process> World<P> {
         let mut messages = Vec::new();
         for &(_, slot) in self.simulated.iter().flat_map(|it| &it.leaving) {
             // A connection that has broken meanwhile has freed its slots.
-            if let Some(InFlight { from, to, number: Some(number), .. }) =
+            if let Some(InFlight { from, to, number: Some(number), is_claimed, is_copy, .. }) =
                 self.in_flight[slot as usize]
                 && from == id
+                && !is_claimed
             {
-                messages.push(Arriving { from, to, number, due: self.now, slot });
+                messages.push(Arriving { from, to, number, due: self.now, is_copy, slot });
             }
         }
         messages.sort_by_key(|it| (it.to, it.number));
@@ -200,9 +224,11 @@ impl<P: Process> World<P> {
     }
 
     /// Takes back and returns the [leaving](World::leaving) messages without a bit in `kept`. The
-    /// later messages on their links can't have left either.
+    /// later messages on their links can't have left either. A message that the network has
+    /// duplicated has two bits, and has left if one of them is set.
     pub(crate) fn withdraw(&mut self, id: NodeId, kept: u64) -> Vec<Arriving> {
         let mut withdrawn: Vec<Arriving> = Vec::new();
+        let mut sent = Vec::new();
         for (place, message) in self.leaving(id).into_iter().enumerate() {
             let is_behind_gap = withdrawn.last().is_some_and(|it| it.to == message.to);
             if (is_behind_gap || kept >> place.min(63) & 1 == 0)
@@ -210,8 +236,11 @@ impl<P: Process> World<P> {
             {
                 flight.is_withdrawn = true;
                 withdrawn.push(message);
+            } else {
+                sent.push((message.to, message.number));
             }
         }
+        withdrawn.retain(|it| !it.is_copy && !sent.contains(&(it.to, it.number)));
         withdrawn
     }
 
@@ -267,6 +296,17 @@ impl<P: Process> World<P> {
     pub(crate) fn annotate(&mut self, node: NodeId, what: &str, detail: String) {
         let event = Event::Note { what: what.into(), detail };
         self.trace.push(Record { number: self.events, at: self.now, node: Some(node), event });
+    }
+
+    /// Changes the text of a note that was [added](World::annotate) at this time.
+    pub(crate) fn reword(&mut self, at: SimTime, old: &str, new: &str) {
+        for record in self.trace.records_mut().filter(|it| it.at == at) {
+            if let Event::Note { detail, .. } = &mut record.event
+                && detail == old
+            {
+                new.clone_into(detail);
+            }
+        }
     }
 
     /// Adds the notes of a step that has panicked to the trace.

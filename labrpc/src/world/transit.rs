@@ -1,6 +1,5 @@
 //! Sends, delays, loses and delivers messages.
 
-use super::node::Busy;
 use super::{QueuedEvent, World};
 use crate::calls::{CHECK_INTERVAL, Calls, draw_delay};
 use crate::id::NodeId;
@@ -18,8 +17,12 @@ pub(super) struct InFlight {
     pub from: NodeId,
     pub to: NodeId,
     pub kind: Kind,
-    /// Its number on its link, until a simulation has [claimed](World::claim) the message.
+    /// Its number on its link. News has none.
     pub number: Option<u64>,
+    /// Whether a simulation has [claimed](World::claim) the message.
+    pub is_claimed: bool,
+    /// Whether the network has duplicated the message, and the other one arrives first.
+    pub is_copy: bool,
     /// Whether the message counts as an RPC. Requests do, and so do replies that answer no request.
     pub is_rpc: bool,
     pub sent: SimTime,
@@ -158,11 +161,13 @@ impl<P: Process> World<P> {
         let number = link.sent;
         link.sent += 1;
         let network = link.network.as_deref().unwrap_or(&self.network);
-        let flight = InFlight {
+        let mut flight = InFlight {
             from,
             to,
             kind,
             number: Some(number),
+            is_claimed: false,
+            is_copy: false,
             is_rpc: !answers,
             sent: self.now,
             from_life: self.nodes[from.index()].life,
@@ -202,7 +207,10 @@ impl<P: Process> World<P> {
             let codec = self.codec;
             let event = || Event::Copy { from, message: debug_text(codec, &flight.bytes) };
             self.record(EventCode::Copy, Some(to), from.index() as u64, flight.digest, event);
-            let slot = self.store_leaving(flight.clone());
+            // At equal times, the one that is scheduled first arrives first.
+            let slot =
+                self.store_leaving(InFlight { is_copy: copy_delay > delay, ..flight.clone() });
+            flight.is_copy = copy_delay == delay;
             self.schedule(self.now + copy_delay, QueuedEvent::Arrival(slot));
         }
         let slot = self.store_leaving(flight);
@@ -222,6 +230,8 @@ impl<P: Process> World<P> {
             to: id,
             kind: Kind::Request,
             number: None,
+            is_claimed: false,
+            is_copy: false,
             is_rpc: false,
             sent: self.now,
             from_life: self.nodes[peer.index()].life,
@@ -284,13 +294,18 @@ impl<P: Process> World<P> {
         if self.calls.is_some() {
             self.fail_lost_call(&flight, why);
         }
-        let InFlight { from, to, sent, digest, bytes, .. } = flight;
+        let InFlight { from, to, sent, digest, bytes, is_withdrawn, .. } = flight;
         let details = from.index() as u64 | (why as u64) << 16;
-        let codec = self.codec;
-        self.record(EventCode::Drop, Some(to), details, digest, || {
-            let message = debug_text(codec, &bytes);
-            Event::Drop { from, sent, why, message }
-        });
+        if is_withdrawn {
+            // It was never sent, so a trace must not show it.
+            self.add_to_fingerprint(EventCode::Drop, Some(to), details, digest);
+        } else {
+            let codec = self.codec;
+            self.record(EventCode::Drop, Some(to), details, digest, || {
+                let message = debug_text(codec, &bytes);
+                Event::Drop { from, sent, why, message }
+            });
+        }
         self.spare_buffers.push(bytes);
     }
 
@@ -336,6 +351,9 @@ impl<P: Process> World<P> {
             self.lose_on_link(flight, why);
             return true;
         }
+        if !self.filters.is_empty() && !is_news && self.filter(slot) {
+            return false;
+        }
         let link = self.links.at_mut(from, to);
         if link.clogged && !is_news {
             link.held.push(slot);
@@ -350,74 +368,7 @@ impl<P: Process> World<P> {
         self.deliver_or_queue(slot, to)
     }
 
-    /// Delivers a message, unless it has to wait for its receiver. Returns whether it did.
-    pub(super) fn deliver_or_queue(&mut self, slot: u32, to: NodeId) -> bool {
-        if self.nodes[to.index()].must_queue() {
-            self.nodes[to.index()].inbox.push_back(slot);
-            self.start_next(to);
-            return false;
-        }
-        self.deliver(slot);
-        true
-    }
-
-    /// Lets a node start to work on the first message in its inbox, unless it is busy or paused. If
-    /// a wake-up is waiting too, the node handles it first, which takes no time.
-    pub(super) fn start_next(&mut self, id: NodeId) {
-        let node = &mut self.nodes[id.index()];
-        let is_idle = !node.paused && node.busy.is_none() && node.sync.is_none();
-        if !is_idle || (node.inbox.is_empty() && !node.wake_up_waits) {
-            return;
-        }
-        let on_message = !node.wake_up_waits;
-        let time = if on_message { node.service_time } else { Duration::ZERO };
-        self.start_service(id, time, on_message);
-    }
-
-    fn start_service(&mut self, id: NodeId, time: Duration, on_message: bool) {
-        let node = &mut self.nodes[id.index()];
-        let number = node.next_number();
-        node.busy = Some(Busy { number, on_message });
-        self.schedule(self.now + time, QueuedEvent::ServiceDone(id, number));
-    }
-
-    /// Runs the step that the node was busy with, then starts on the next message.
-    pub(super) fn on_service_done(&mut self, id: NodeId, number: u32) -> bool {
-        let node = &mut self.nodes[id.index()];
-        let Some(busy) = node.busy.take_if(|busy| busy.number == number) else { return false };
-        if let Some(sync) = &node.sync {
-            // A wake-up or a call came first, and wrote to the disk. The step must wait.
-            let end = sync.end;
-            node.busy = Some(busy);
-            self.schedule(end, QueuedEvent::ServiceDone(id, number));
-            return false;
-        }
-        let happened = if node.wake_up_waits {
-            // The timer fired while the node was busy or paused, so the wake-up comes first. If the
-            // node was busy with a message, it handles this message next, at the same simulated
-            // time.
-            node.wake_up_waits = false;
-            let due = node.wake_up_time(self.now) == Some(self.now);
-            if busy.on_message {
-                self.start_service(id, Duration::ZERO, true);
-            }
-            if due {
-                self.wake_up(id)
-            } else {
-                self.set_timer(id);
-                false
-            }
-        } else if let Some(slot) = node.inbox.pop_front() {
-            self.deliver(slot);
-            true
-        } else {
-            false
-        };
-        self.start_next(id);
-        happened
-    }
-
-    fn deliver(&mut self, slot: u32) {
+    pub(super) fn deliver(&mut self, slot: u32) {
         let flight = self.take(slot);
         if flight.is_news {
             let (id, peer) = (flight.to, flight.from);
@@ -447,7 +398,10 @@ impl<P: Process> World<P> {
                 return self.drop_message(flight, Loss::Garbled);
             }
         };
-        let InFlight { from, to, kind, is_rpc, sent, bytes, digest, .. } = flight;
+        let InFlight { from, to, kind, number, is_rpc, sent, bytes, digest, .. } = flight;
+        if let Some(simulated) = &mut self.simulated {
+            simulated.delivered = number.map(|number| (from, number));
+        }
         if let (Some(calls), Kind::Request) = (&mut self.calls, kind) {
             calls.open(&message, from, to);
         }

@@ -8,7 +8,9 @@ mod ordered;
 #[path = "../../examples/paxos/main.rs"]
 #[expect(dead_code, reason = "the tests don't call `main`")]
 mod paxos;
+mod restarts;
 mod search;
+mod settings;
 mod two_phase;
 mod windows;
 

@@ -303,3 +303,35 @@ fn end_faults_ends_all_faults_except_lost_disks() {
     assert_eq!(world.now().since(start), ms(10));
     assert!(world.node(d).is_none() && world.is_disk_lost(d));
 }
+
+#[test]
+fn messages_are_held_or_lost_by_their_content() {
+    let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
+    world.hold_messages(|_, _, message| matches!(message, Ask(1..=3)));
+    world.lose_messages(|_, _, message| matches!(message, Ask(2)));
+    for number in 1..=4 {
+        ask(&mut world, a, b, number);
+    }
+    world.run_for(ms(100));
+    assert_eq!(received(&world, b), [(a, Ask(4))]);
+    world.restart(b).unwrap();
+    world.pass_messages();
+    ask(&mut world, a, b, 2);
+    world.run_for(ms(100));
+    assert_eq!(received(&world, b), [(a, Ask(1)), (a, Ask(3)), (a, Ask(2))]);
+}
+
+#[test]
+fn an_ordered_link_keeps_later_messages_behind_a_held_one() {
+    let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
+    world.keep_order();
+    world.hold_messages(|_, _, message| matches!(message, Ask(2)));
+    for number in 1..=3 {
+        ask(&mut world, a, b, number);
+    }
+    world.run_for(ms(100));
+    assert_eq!(received(&world, b), [(a, Ask(1))]);
+    world.end_faults(exactly(ms(5)));
+    world.run_for(ms(100));
+    assert_eq!(received(&world, b), [(a, Ask(1)), (a, Ask(2)), (a, Ask(3))]);
+}

@@ -8,6 +8,7 @@
 use crate::id::NodeId;
 use crate::rng::Rng;
 use crate::simulation::case::{Fate, Point, Side};
+use crate::simulation::offer::Offer;
 use crate::simulation::scope::{Deviation, Kinds};
 
 /// A fault that waits for the next point at which it can hit its node.
@@ -27,6 +28,8 @@ pub(crate) struct Chain {
     max_gap: u64,
     /// Whether some faults leave the earlier ones in place, or begin together at one node.
     overlaps: bool,
+    /// The node that gets all crashes, if only one does.
+    victim: Option<NodeId>,
     messages_left: u64,
     next: Option<Fault>,
 }
@@ -61,7 +64,16 @@ impl Chain {
         let max_gap = nodes as u64 * [2, 3, 4, 4, 6, 8, 12, 32][rules.below(8) as usize];
         let overlaps = rules.chance(1, 4);
         let messages_left = throw.below(max_gap);
-        Some(Self { favourites, max_gap, overlaps, messages_left, next: None })
+        Some(Self { favourites, max_gap, overlaps, victim: None, messages_left, next: None })
+    }
+
+    /// Makes half of the faults crashes of one node. The others mostly hit its peers.
+    #[inline]
+    pub(crate) fn add_crashes_of(&mut self, victim: NodeId) {
+        self.favourites.retain(|it| it.0 != Deviation::Crash);
+        let others = self.favourites.len();
+        self.favourites.resize(others + others.max(1), (Deviation::Crash, None));
+        self.victim = Some(victim);
     }
 
     /// Counts a message that can arrive.
@@ -72,21 +84,25 @@ impl Chain {
             return;
         }
         self.messages_left = rng.below(self.max_gap);
-        let node = if rng.chance(1, 2) { from } else { to };
+        let (mut node, peer) = if rng.chance(1, 2) { (from, to) } else { (to, from) };
+        if self.victim == Some(node) {
+            node = peer;
+        }
         let takes_over = !self.overlaps || rng.chance(1, 2);
         self.next = Some(self.draw_fault(node, takes_over, rng));
     }
 
-    /// Returns the waiting fault, if it can begin at a point with these kinds.
+    /// Returns the waiting fault, if it can begin at this point.
     #[inline]
-    pub(crate) fn take(&mut self, point: Point, kinds: Kinds, rng: &mut Rng) -> Option<Fault> {
+    pub(crate) fn take(&mut self, offer: &Offer, rng: &mut Rng) -> Option<Fault> {
         let fault = self.next?;
-        let node = match (point, fault.window) {
+        let node = match (offer.point, fault.window) {
             (Point::Message { from, to, .. }, Some((side, _))) => side.node(from, to),
             (Point::Step { node, .. }, None) => node,
             _ => return None,
         };
-        if node != fault.node || !kinds.has(fault.kind) {
+        let has_room = fault.takes_over || !offer.must_take_over;
+        if node != fault.node || !offer.kinds.has(fault.kind) || !has_room {
             return None;
         }
         self.next = None;
@@ -99,6 +115,7 @@ impl Chain {
     #[inline]
     fn draw_fault(&self, node: NodeId, takes_over: bool, rng: &mut Rng) -> Fault {
         let (kind, window) = *rng.pick(&self.favourites).expect("there is a favourite");
+        let node = if kind == Deviation::Crash { self.victim.unwrap_or(node) } else { node };
         Fault { node, kind, window, takes_over }
     }
 }

@@ -1,13 +1,14 @@
 //! Offers the chooser the deviations that are possible at each point, and applies its choices.
 
+use super::restarts::Late;
+use super::room::{Room, Told};
 use super::{Run, Task, Violation};
 use crate::simulation::case::{Action, Choice, Direction, Nodes, Point};
-use crate::simulation::dice::{Class, Offer};
+use crate::simulation::offer::{Class, Moment, Offer};
 use crate::simulation::scope::{Deviation, Kinds};
-use crate::simulation::story::{self, DEVIATION, THIS_STEP};
+use crate::simulation::story::{self, DEVIATION, THIS_STEP, UNSENT};
 use crate::world::{Arriving, Due};
-use crate::{CrashPoint, NodeId, Process, SimTime, World};
-use std::cmp::Reverse;
+use crate::{CrashPoint, Disk, NodeId, Process, SimTime, World};
 use std::time::Duration;
 
 /// What a step has done.
@@ -19,31 +20,25 @@ pub(super) struct Step {
 }
 
 impl<P: Process> Run<'_, '_, '_, P> {
-    fn may_deviate(&self) -> bool {
-        self.during.contains(&self.world.now())
-    }
-
-    /// Returns whether this node may fail beside those that have failed already.
-    #[inline]
-    pub(super) fn may_fail(&self, node: NodeId) -> bool {
-        let scope = &self.test.scope;
-        let others = self.world.ids().filter(|id| *id != node && self.is_faulty(*id));
-        let has_room = scope.max_faulty.is_none_or(|most| others.count() < most);
-        has_room && scope.includes(node) && self.may_deviate()
-    }
-
-    fn is_running(&self, node: NodeId) -> bool {
-        self.world.node(node).is_some() && !self.world.is_paused(node)
-    }
-
-    fn is_faulty(&self, node: NodeId) -> bool {
-        let has_cuts = !self.nodes[node.index()].cuts.is_empty();
-        let has_window = self.windows.iter().any(|it| it.node == node);
-        has_cuts || has_window || !self.is_running(node) || self.world.links().is_isolated(node)
-    }
-
     fn offer(&self, point: Point, kinds: Kinds, class: Option<Class>) -> Offer {
-        Offer { point, kinds, class, sends: 0, nodes: self.nodes.len(), at: self.world.now() }
+        Offer {
+            point,
+            kinds,
+            class,
+            sends: 0,
+            nodes: self.nodes.len(),
+            at: self.world.now(),
+            moment: Moment::Usual,
+            is_copy: false,
+            must_take_over: false,
+            may_lose_disk: self.lost_disks < self.test.scope.max_lost_disks,
+        }
+    }
+
+    pub(super) fn add_to_case(&mut self, choice: Choice) {
+        if self.chooser.on_applied(choice) {
+            self.watch.on_applied(choice);
+        }
     }
 
     /// Notes a deviation, and schedules its end. See [`story::describe`] for `object`.
@@ -54,32 +49,26 @@ impl<P: Process> Run<'_, '_, '_, P> {
         end: Task,
         object: impl FnOnce(&World<P>) -> String,
     ) {
-        self.chooser.on_applied(choice);
-        self.watch.on_applied(choice);
+        self.add_to_case(choice);
         if choice.takes_over {
-            self.end_faults();
+            for task in self.take_fault_ends() {
+                self.schedule(Duration::ZERO, task);
+            }
         }
+        let since = self.world.now();
         // The run waits for the end of `during` anyway.
-        if end != Task::Wait || self.world.now() + choice.lasts > self.during.end {
+        if end != Task::Wait || since + choice.lasts > self.during.end {
             self.schedule(choice.lasts, end);
         }
         if self.world.trace().is_on() {
-            let text = story::describe(choice, &object(self.world));
-            self.world.annotate(node, DEVIATION, text);
-        }
-    }
-
-    /// Ends the faults of nodes and links, and closes the windows.
-    fn end_faults(&mut self) {
-        let now = self.world.now();
-        let mut tasks = std::mem::take(&mut self.tasks).into_vec();
-        for Reverse((at, task)) in &mut tasks {
-            if task.ends_fault() {
-                *at = now;
+            let mut lasts = choice.lasts;
+            if matches!(choice.action, Action::Window(_)) {
+                lasts = lasts.min(self.during.end.since(since));
             }
+            let object = object(self.world);
+            self.world.annotate(node, DEVIATION, story::describe(choice, &object, lasts));
+            self.told.push(Told { choice, object, since, lasts });
         }
-        self.tasks = tasks.into();
-        self.close_windows();
     }
 
     // ---- at the start ------------------------------------------------------------------------
@@ -120,46 +109,62 @@ impl<P: Process> Run<'_, '_, '_, P> {
     // ---- at a message ------------------------------------------------------------------------
 
     /// Lets a message deviate. Returns whether the event still happens now.
-    pub(super) fn lets_pass(&mut self, due: Due) -> bool {
+    pub(super) fn lets_pass(&mut self, due: Due) -> Result<bool, Violation> {
         if !self.may_deviate() && self.windows.is_empty() {
-            return true;
+            return Ok(true);
         }
-        let Some(message) = self.world.claim(due) else { return true };
-        let (from, to, number) = (message.from, message.to, message.number);
+        let Some(message) = self.world.claim(due) else { return Ok(true) };
+        let Arriving { from, to, number, is_copy, .. } = message;
         let is_accepted =
             self.test.filter.as_ref().is_none_or(|filter| {
                 self.world.read(message).is_some_and(|it| filter(from, to, &it))
             });
         if is_accepted && let Some(open) = self.window_of(message) {
-            return self.apply_window(open, message);
+            return Ok(self.apply_window(open, message));
         }
         if !self.may_deviate() {
-            return true;
+            return Ok(true);
         }
-        self.chooser.on_message(from, to);
+        if self.test.is_recovering.is_none() || !self.world.ids().any(|it| self.must_recover(it)) {
+            self.chooser.on_message(from, to);
+        }
         if !is_accepted {
-            return true;
+            return Ok(true);
         }
         let mut kinds = Kinds::OF_MESSAGES;
         kinds.set(Deviation::Repeat, !self.world.links().are_ordered);
         let class = Class::of_message(self.world.bytes(message));
         let offer = self.offer(Point::Message { from, to, number }, kinds, Some(class));
-        let Some(choice) = self.chooser.choose(offer) else { return true };
+        let has_crashed = self.world.has_outlived_sender(message);
+        let moment = if has_crashed { Moment::AfterCrash } else { self.moment_at(to) };
+        let offer = Offer { moment, is_copy, ..offer };
+        let Some(choice) = self.chooser.choose(offer) else { return Ok(true) };
         if let Action::Window(window) = choice.action {
             return self.open_window(choice, window, message);
         }
         self.record(to, choice, Task::Wait, |world| world.describe(message));
-        self.apply(choice.action, choice.lasts, message)
+        Ok(self.apply(choice.action, choice.lasts, message))
     }
 
     /// Loses, delays or repeats a message. Returns whether it still arrives now.
-    pub(super) fn apply(&mut self, action: Action, delay: Duration, message: Arriving) -> bool {
-        match action {
-            Action::Lose => self.world.lose(message),
-            Action::Delay => self.world.delay(message, delay),
-            _ => self.world.repeat(message, delay),
+    pub(super) fn apply(&mut self, action: Action, delay: Duration, mut message: Arriving) -> bool {
+        if action == Action::Lose {
+            self.world.lose(message);
+            return false;
         }
-        action == Action::Repeat
+        let is_repeated = action.kind() == Deviation::Repeat;
+        if is_repeated {
+            message = self.world.copy(message);
+        }
+        self.world.delay(message, delay);
+        // On an ordered link, the receiver's crash loses the message.
+        if let Action::DelayToRestart(lag) | Action::RepeatAtRestart(lag) = action
+            && !self.world.links().are_ordered
+        {
+            let late = Late { message, at_latest: self.world.now() + delay, lag };
+            self.nodes[message.to.index()].late.push(late);
+        }
+        is_repeated
     }
 
     // ---- within a step -----------------------------------------------------------------------
@@ -205,17 +210,23 @@ impl<P: Process> Run<'_, '_, '_, P> {
         if let Some(tear) = self.chooser.choose_tear(Point::Step { node, number: number + 1 }) {
             self.nodes[node.index()].tear = Some(tear);
         }
-        if !self.is_running(node) || !self.may_fail(node) {
+        let room = self.room_for(node);
+        if !self.is_running(node) || room == Room::None {
             return Ok(());
         }
         let point = Point::Step { node, number };
-        self.chooser.on_writes(point, step.writes);
-        let offer =
-            Offer { sends: step.sends, ..self.offer(point, self.possible(node), step.class) };
+        let mut offer = self.offer(point, self.possible(node), step.class);
+        offer.moment = self.moment_at(node);
+        if room == Room::Free {
+            self.chooser.on_writes(point, step.writes);
+            offer.sends = step.sends;
+        } else {
+            // Its messages leave before the other faults have ended, so the crash can't stop them.
+            offer.must_take_over = true;
+        }
         let Some(choice) = self.chooser.choose(offer) else { return Ok(()) };
-        // Shrinking can move such a crash to a point that has no sends of its own.
-        if step.sends == 0 && matches!(choice.action, Action::TornSend(_)) {
-            return Ok(());
+        if offer.must_take_over {
+            self.make_room(choice)?;
         }
         self.fail(node, choice);
         if choice.action.kind() == Deviation::Crash { self.check() } else { Ok(()) }
@@ -263,6 +274,11 @@ impl<P: Process> Run<'_, '_, '_, P> {
             Action::Disconnect(peers) => return self.disconnect(node, choice, peers),
             Action::TornSend(kept) => return self.crash_between_sends(node, choice, kept),
             Action::Outage(others) => return self.crash(node, choice, others),
+            Action::LoseDisk => {
+                self.crash(node, choice, Nodes(0));
+                self.lost_disks += 1;
+                return self.world.replace_disk(node, Disk::default());
+            }
             _ => return self.crash(node, choice, Nodes(0)),
         };
         self.record(node, choice, end, |_| String::new());
@@ -322,12 +338,16 @@ impl<P: Process> Run<'_, '_, '_, P> {
 
     fn crash_between_sends(&mut self, node: NodeId, choice: Choice, kept: u64) {
         let withdrawn = self.world.withdraw(node, kept);
-        self.record(node, choice, Task::Restart(node), |world| {
-            let unsent: Vec<_> = withdrawn.iter().map(|it| (it.to, world.describe(*it))).collect();
+        let mut unsent = Vec::new();
+        if let Some(effects) = &mut self.seen.effects {
+            unsent.extend(withdrawn.iter().map(|it| (it.to, self.world.describe(*it))));
+            effects.remove_sends(node, &unsent);
+        }
+        self.record(node, choice, Task::Restart(node), |_| {
             if unsent.is_empty() {
                 return String::new();
             }
-            format!(" before it has sent {}", story::list_sends(&unsent))
+            format!(" {UNSENT} {}", story::list_sends(&unsent))
         });
         self.world.crash_after_sending(node);
     }

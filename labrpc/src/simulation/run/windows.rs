@@ -1,6 +1,7 @@
 //! Gives all messages from or to a node the same fate for a while.
 
-use super::{Run, Task};
+use super::room::Room;
+use super::{Run, Task, Violation};
 use crate::simulation::case::{Choice, Window};
 use crate::world::Arriving;
 use crate::{NodeId, Process, SimTime};
@@ -18,10 +19,17 @@ pub(super) struct OpenWindow {
 
 impl<P: Process> Run<'_, '_, '_, P> {
     /// Returns whether the first message still arrives now.
-    pub(super) fn open_window(&mut self, choice: Choice, window: Window, first: Arriving) -> bool {
+    pub(super) fn open_window(
+        &mut self,
+        choice: Choice,
+        window: Window,
+        first: Arriving,
+    ) -> Result<bool, Violation> {
         let node = window.side.node(first.from, first.to);
-        if !self.may_fail(node) {
-            return true;
+        match self.room_for(node) {
+            Room::Free => {}
+            Room::ByTakeover if choice.takes_over => self.make_room(choice)?,
+            _ => return Ok(true),
         }
         let now = self.world.now();
         let closes = self.during.end.min(now + choice.lasts);
@@ -31,7 +39,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
         self.record(first.to, choice, Task::Wait, |world| world.describe(first));
         self.windows.push(open);
         self.schedule(ends - now, Task::EndWindows);
-        self.apply_window(open, first)
+        Ok(self.apply_window(open, first))
     }
 
     pub(super) fn apply_window(&mut self, open: OpenWindow, message: Arriving) -> bool {

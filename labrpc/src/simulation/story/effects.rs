@@ -1,6 +1,7 @@
 //! What a story needs beyond the trace: the writes and the messages of each step.
 
 use super::wording::millis;
+use crate::simulation::case::Point;
 use crate::{Disk, Fingerprint, Instant, NodeId, Persister, Process, World};
 use std::ops::Range;
 
@@ -16,6 +17,9 @@ pub(crate) struct Effects {
 
 pub(crate) struct StepEffects {
     event: u64,
+    node: NodeId,
+    /// The names of its message and of the step in a case, such as `n0-n1#2 n1#5`.
+    pub points: String,
     pub writes: String,
     pub sends: Vec<(NodeId, String)>,
 }
@@ -28,7 +32,8 @@ struct Contents {
 }
 
 impl Effects {
-    pub(crate) fn after_setup<P: Process>(world: &World<P>) -> Self {
+    pub(crate) fn after_setup<P: Process>(world: &mut World<P>) -> Self {
+        world.take_delivered();
         Self {
             setup_end: Some(world.events()),
             clocks: world.ids().map(|id| world.clock(id)).collect(),
@@ -40,8 +45,9 @@ impl Effects {
     /// Adds the step that this event has just caused.
     pub(crate) fn add_step<P: Process>(
         &mut self,
-        world: &World<P>,
+        world: &mut World<P>,
         node: NodeId,
+        number: u64,
         event: u64,
         writes: u32,
     ) {
@@ -53,7 +59,22 @@ impl Effects {
             // These have preceded a sync, or have waited for one.
             sends = world.leaving(node).iter().map(|it| (it.to, world.describe(*it))).collect();
         }
-        self.steps.push(StepEffects { event, writes, sends });
+        let mut points = Point::Step { node, number }.to_string();
+        if let Some((from, number)) = world.take_delivered() {
+            points = format!("{} {points}", Point::Message { from, to: node, number });
+        }
+        self.steps.push(StepEffects { event, node, points, writes, sends });
+    }
+
+    /// Removes the messages that a crash has kept from leaving the latest step.
+    #[inline]
+    pub(crate) fn remove_sends(&mut self, node: NodeId, unsent: &[(NodeId, String)]) {
+        let Some(step) = self.steps.last_mut().filter(|it| it.node == node) else { return };
+        for message in unsent {
+            if let Some(place) = step.sends.iter().rposition(|it| it == message) {
+                step.sends.remove(place);
+            }
+        }
     }
 
     /// Notes what a crash has left on a disk.

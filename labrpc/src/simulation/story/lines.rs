@@ -1,7 +1,7 @@
 //! Turns a trace into lines, and links each message to the step that has sent it.
 
 use super::effects::Effects;
-use super::wording::{self, DEVIATION};
+use super::wording::{self, DEVIATION, THIS_STEP, UNSENT};
 use crate::{Event, Loss, NodeId, Record, SimTime, Trace};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,6 +30,8 @@ pub(crate) struct Line {
     pub notes: String,
     pub writes: String,
     pub sends: String,
+    /// The names of its message and its step in a case.
+    pub points: String,
 }
 
 impl Line {
@@ -58,8 +60,9 @@ pub(crate) fn of(trace: &Trace, effects: &Effects, usual_delay: Duration) -> Vec
             continue;
         }
         let Some(mut line) = begin_line(record) else { continue };
-        // A tick only seems idle if a crash has undone its writes.
-        let is_torn = line.role == Role::Deviation && line.head.contains(wording::THIS_STEP);
+        // A tick only seems idle if a crash has undone its writes or its sends.
+        let is_torn = line.role == Role::Deviation
+            && [THIS_STEP, UNSENT].iter().any(|it| line.head.contains(it));
         lines.pop_if(|it| it.role == Role::Tick && it.is_silent() && !is_torn);
         if let Event::Deliver { from, sent, message } | Event::Drop { from, sent, message, .. } =
             &record.event
@@ -85,6 +88,7 @@ pub(crate) fn of(trace: &Trace, effects: &Effects, usual_delay: Duration) -> Vec
             deviations.push(line.head.clone());
         } else if let Some(step) = effects.of_step(record.number) {
             line.writes.clone_from(&step.writes);
+            line.points.clone_from(&step.points);
             if !step.sends.is_empty() {
                 line.sends = format!("sends {}", wording::list_sends(&step.sends));
             }
@@ -146,6 +150,7 @@ fn begin_line(record: &Record) -> Option<Line> {
         notes: String::new(),
         writes: String::new(),
         sends: String::new(),
+        points: String::new(),
     };
     add_note(&mut line, record);
     Some(line)

@@ -15,6 +15,9 @@ const ESSENTIAL: usize = 2_000;
 /// A lower score doesn't earn a line, even if there is room for it.
 const WORTHWHILE: usize = 200;
 
+/// A step that changes nothing is routine, like a heartbeat, if a run has this many of its shape.
+const ROUTINE: usize = 8;
+
 /// Returns the places of at most `count` lines, in order. `focus` is the line to explain.
 #[inline]
 pub(crate) fn choose(lines: &[Line], focus: usize, reason: &str, count: usize) -> Vec<usize> {
@@ -22,10 +25,25 @@ pub(crate) fn choose(lines: &[Line], focus: usize, reason: &str, count: usize) -
     if lines.len() <= count / 2 {
         return places;
     }
-    let mut scores = own_scores(lines, focus);
+    let shapes: Vec<_> =
+        lines.iter().map(|it| shape(&[&it.head, &it.notes, &it.writes, &it.sends])).collect();
+    let mut counts = BTreeMap::new();
+    for &shape in &shapes {
+        *counts.entry(shape).or_insert(0) += 1;
+    }
+    let mut scores = own_scores(lines, focus, &shapes, &counts);
+    // Such a line is shown only as the sender of a message that matters.
+    let mut is_routine = vec![false; lines.len()];
+    for (place, line) in lines[..focus].iter().enumerate() {
+        let is_step = matches!(line.role, Role::Step | Role::Tick | Role::Loss);
+        if is_step && !line.is_change() && counts[&shapes[place]] >= ROUTINE {
+            is_routine[place] = true;
+            scores[place] = 0;
+        }
+    }
     add_mentions(lines, reason, &mut scores);
     scores[focus] = ESSENTIAL;
-    pass_to_causes(lines, &mut scores);
+    pass_to_causes(lines, &is_routine, &mut scores);
     places.retain(|it| scores[*it] >= WORTHWHILE);
     places.sort_by_key(|it| Reverse((*it == focus, scores[*it], *it)));
     places.truncate(count);
@@ -66,13 +84,12 @@ fn is_value(word: &str) -> bool {
 
 /// Scores each line by what it does, by how unusual that is, and by how close to a fault it is.
 #[inline]
-fn own_scores(lines: &[Line], focus: usize) -> Vec<usize> {
-    let shapes: Vec<_> =
-        lines.iter().map(|it| shape(&[&it.head, &it.notes, &it.writes, &it.sends])).collect();
-    let mut counts = BTreeMap::new();
-    for shape in &shapes {
-        *counts.entry(shape).or_insert(0) += 1;
-    }
+fn own_scores(
+    lines: &[Line],
+    focus: usize,
+    shapes: &[u64],
+    counts: &BTreeMap<u64, usize>,
+) -> Vec<usize> {
     let is_fault =
         |line: &Line| matches!(line.role, Role::Deviation | Role::Aftermath | Role::Recovery);
     let is_landmark = |place: usize| place == focus || is_fault(&lines[place]);
@@ -123,12 +140,20 @@ fn own_scores(lines: &[Line], focus: usize) -> Vec<usize> {
     scores
 }
 
-/// Raises the lines that have the values in the reason of the failure. Rare values count most.
+/// Raises the lines that have the values in the reason of the failure. Rare values count most, and
+/// so does the first line with a value, such as the step that has accepted a stuck request.
 #[inline]
 fn add_mentions(lines: &[Line], reason: &str, scores: &mut [usize]) {
     let values = words(reason).filter(|it| is_value(it) && NodeId::parse(it).is_none());
     let mut mentions: BTreeMap<_, Vec<usize>> = values.map(|it| (it, Vec::new())).collect();
+    let mut firsts = BTreeMap::new();
     for (place, line) in lines.iter().enumerate() {
+        let is_step = line.role == Role::Step;
+        for word in words(&line.head) {
+            if is_step && mentions.get(word).is_some_and(Vec::is_empty) {
+                firsts.entry(word).or_insert(place);
+            }
+        }
         for word in words(&line.notes).chain(words(&line.writes)) {
             if let Some(places) = mentions.get_mut(word).filter(|it| it.last() != Some(&place)) {
                 places.push(place);
@@ -143,11 +168,15 @@ fn add_mentions(lines: &[Line], reason: &str, scores: &mut [usize]) {
             scores[place] = raised.min(ESSENTIAL - 1);
         }
     }
+    let first_notes = mentions.values().filter_map(|it| it.first());
+    for &place in firsts.values().chain(first_notes) {
+        scores[place] = scores[place].max(bonus / 5);
+    }
 }
 
 /// Follows messages and writes backwards.
 #[inline]
-fn pass_to_causes(lines: &[Line], scores: &mut [usize]) {
+fn pass_to_causes(lines: &[Line], is_routine: &[bool], scores: &mut [usize]) {
     /// The scores that the earlier steps of a node get from its later ones.
     #[derive(Default)]
     struct Shares {
@@ -160,7 +189,10 @@ fn pass_to_causes(lines: &[Line], scores: &mut [usize]) {
         let shares = nodes.entry(line.node).or_default();
         let mut score = scores[place];
         if matches!(line.role, Role::Step | Role::Tick | Role::Aftermath) {
-            score = score.max(std::mem::take(&mut shares.step));
+            let share = std::mem::take(&mut shares.step);
+            if !is_routine[place] {
+                score = score.max(share);
+            }
         }
         if line.is_change() {
             score = score.max(std::mem::take(&mut shares.change));

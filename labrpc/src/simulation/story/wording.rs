@@ -1,7 +1,9 @@
 //! The words of a story.
 
 use crate::simulation::case::{Action, Choice, Direction, Point, Window};
+use crate::time::nanos;
 use crate::{Event, NodeId, Record};
+use std::time::Duration;
 
 /// What the note of a deviation says in a trace.
 pub(crate) const DEVIATION: &str = "simulated fault";
@@ -9,13 +11,19 @@ pub(crate) const DEVIATION: &str = "simulated fault";
 /// How the note of a crash within a step refers to the line before it.
 pub(crate) const THIS_STEP: &str = "this step";
 
+/// How the note of a crash between two sends names the messages that haven't left.
+pub(crate) const UNSENT: &str = "before it has sent";
+
 /// Says what a deviation does. `object` is its message, its other nodes, or the moment of a crash.
+/// `lasted` is the real length of a window, or of a node's or a link's fault, which can end early.
 #[inline]
-pub(in crate::simulation) fn describe(choice: Choice, object: &str) -> String {
+pub(in crate::simulation) fn describe(choice: Choice, object: &str, lasted: Duration) -> String {
     let Choice { point, action, lasts, takes_over } = choice;
     if takes_over {
-        return describe(Choice::new(point, action, lasts), object) + "; earlier faults end now";
+        return describe(Choice::new(point, action, lasts), object, lasted)
+            + "; earlier faults end now";
     }
+    let lasted = if lasted == lasts { format!("{lasts:?}") } else { millis(nanos(lasted)) };
     let subject = match point {
         Point::Message { from, to, .. } => message(object, from, to),
         Point::Step { node, .. } | Point::Clock(node) => node.to_string(),
@@ -24,36 +32,43 @@ pub(in crate::simulation) fn describe(choice: Choice, object: &str) -> String {
         Action::Lose => format!("{subject} is lost"),
         Action::Delay => format!("{subject} is delayed by {lasts:?}"),
         Action::Repeat => format!("{subject} will arrive again after {lasts:?}"),
+        Action::DelayToRestart(_) => {
+            format!("{subject} is delayed until its receiver restarts, at most by {lasts:?}")
+        }
+        Action::RepeatAtRestart(_) => {
+            format!("{subject} will arrive again when its receiver restarts, or after {lasts:?}")
+        }
         Action::Window(window @ Window { side, fate, .. }) => {
             let Point::Message { from, to, .. } = point else { return subject };
-            let rest = format!("{} {} for {lasts:?}", side.word(), side.node(from, to));
+            let rest = format!("{} {} for {lasted}", side.word(), side.node(from, to));
             let delay = window.first_delay(lasts);
-            let first = describe(Choice::new(point, fate.action(), delay), object);
+            let first = describe(Choice::new(point, fate.action(), delay), object, delay);
             let verb = if fate.action() == Action::Repeat { "will" } else { "are" };
             let order = if fate.is_at_once() { ", which arrive together with it" } else { "" };
             format!("{first}, and so {verb} all messages {rest}{order}")
         }
-        Action::Pause => format!("{subject} pauses for {lasts:?}"),
+        Action::Pause => format!("{subject} pauses for {lasted}"),
         Action::Stall => {
-            format!("{subject} pauses for {lasts:?}, and then gets messages before its timer fires")
+            format!("{subject} pauses for {lasted}, and then gets messages before its timer fires")
         }
-        Action::Isolate => format!("{subject} is cut off for {lasts:?}"),
+        Action::Isolate => format!("{subject} is cut off for {lasted}"),
         Action::Crash | Action::TornSend(_) | Action::Outage(_) => {
             format!("{subject} crashes{object}")
         }
+        Action::LoseDisk => format!("{subject} crashes, and loses its disk"),
         Action::TornWrite(_) => format!("{subject} crashes in {object}"),
-        Action::Partition(_) => format!("the network splits into {object} for {lasts:?}"),
+        Action::Partition(_) => format!("the network splits into {object} for {lasted}"),
         Action::Cut(Direction::Outgoing, _) => {
-            format!("{subject} can't send to {object} for {lasts:?}, but still receives")
+            format!("{subject} can't send to {object} for {lasted}, but still receives")
         }
         Action::Cut(Direction::Incoming, _) => {
-            format!("{subject} can't receive from {object} for {lasts:?}, but still sends")
+            format!("{subject} can't receive from {object} for {lasted}, but still sends")
         }
         Action::Cut(Direction::Both, _) => {
-            format!("the link between {subject} and {object} is cut for {lasts:?}")
+            format!("the link between {subject} and {object} is cut for {lasted}")
         }
         Action::Disconnect(_) => format!("the connection between {subject} and {object} breaks"),
-        Action::SlowSync => format!("for {lasts:?}, the syncs of {subject} take that much longer"),
+        Action::SlowSync => format!("for {lasted}, the syncs of {subject} take {lasts:?} longer"),
         Action::Drift(ppm) => {
             let percent = f64::from(ppm).abs() / 1e4;
             let speed = if ppm < 0 { "slow" } else { "fast" };

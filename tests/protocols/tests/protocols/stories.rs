@@ -1,6 +1,6 @@
 //! Which lines a story has.
 
-use crate::node::{A, B, Input, Node, boot, broadcast, cluster, failure, ms};
+use crate::node::{A, B, Input, Message, Node, boot, broadcast, cluster, failure, ms};
 use labrpc::{Simulation, World};
 
 /// Sends heartbeats, and has no notes of its own.
@@ -35,7 +35,7 @@ fn idle_ticks_are_left_out() {
 fn a_failure_of_progress_shows_where_it_has_stopped() {
     let test = chatty().poke_at(ms(1_020), A, |_, cx| cx.disk.append(1, b"the last one"));
     let test = test.eventually("it ends", |_| false).search(0, 1);
-    let story = failure(test, &["saves record 1\n     Progress stops here", " 1050.0ms"]);
+    let story = failure(test, &["saves record 1 [n0#61]\n     Progress stops here", " 1050.0ms"]);
     assert!(!story.contains(" 50.0ms") && !story.contains(" 12000.0ms"), "{story}");
 }
 
@@ -50,7 +50,7 @@ fn the_story_of_a_final_check_ends_where_that_first_fails() {
     let test = test.on_failure(|world, failure| {
         format!("it opens at {}", viewer::Page::of_failure(world, failure).failure.unwrap().at)
     });
-    failure(test.search(0, 1), &["n0 is called; poke 2\nTo replay", "it opens at 720.0"]);
+    failure(test.search(0, 1), &["n0 is called; poke 2 [n0#44]\nTo replay", "it opens at 720.0"]);
 }
 
 #[test]
@@ -74,4 +74,26 @@ fn the_faults_of_the_setup_are_named() {
     });
     let setup = "In the setup: at n0, clock drifts by 300 ppm; at n0, the link to n1 is cut.";
     failure(test.always("they agree", |world| world.clock(A) == world.clock(B)), &[setup]);
+}
+
+#[test]
+fn heartbeats_around_a_fault_are_left_out() {
+    let test = chatty().always("it is early", |world| world.now().as_nanos() < 1_900_000_000);
+    let test = test.replay_exactly("seed 0, pause n0#20 10ms, pause n1#50 10ms, pause n2#80 10ms");
+    let story = failure(test, &["n1 pauses"]);
+    assert!(story.matches("Number(0)").count() <= 3, "{story}");
+}
+
+#[test]
+fn the_step_that_has_accepted_a_stuck_request_is_shown() {
+    let test = cluster(|stuck, cx, input| match input {
+        Input::Number(request @ 1..) => *stuck = request,
+        Input::Tick if *stuck > 0 => cx.note("retries", format_args!("request {stuck}")),
+        Input::Tick => broadcast(cx, 0),
+        _ => {}
+    });
+    let test = test.poke_at(ms(320), B, |_, cx| cx.send(A, Message::Number(41)));
+    let test = test.poke_at(ms(1_520), B, |_, cx| cx.disk.append(1, b"the last progress"));
+    let test = test.eventually("it ends", |_| Err("request 41 is stuck")).search(0, 1);
+    failure(test, &["n0 gets Number(41) from n1"]);
 }
