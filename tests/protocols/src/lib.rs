@@ -1,4 +1,4 @@
-//! Five small protocols with twenty published mistakes. They measure how soon a [`Simulation`]
+//! Six small protocols with 22 published mistakes. They measure how soon a [`Simulation`]
 //! finds a bug, and how well it explains it. Each module's doc describes only the correct protocol.
 
 mod common;
@@ -6,6 +6,7 @@ pub mod gossip;
 pub mod kafka;
 pub mod lease;
 pub mod raft;
+pub mod viewstamped;
 pub mod zab;
 
 use labrpc::simulation::{Failure, Report};
@@ -23,12 +24,18 @@ pub struct Version {
     /// Whether it has no mistake.
     pub is_correct: bool,
     run: Box<dyn Fn(Range<u64>) -> Outcome>,
+    count_failures: Box<dyn Fn(Range<u64>) -> Report>,
 }
 
 impl Version {
     /// Makes one run for each seed, until one fails.
     pub fn run(&self, seeds: Range<u64>) -> Outcome {
         (self.run)(seeds)
+    }
+
+    /// Makes one run for each seed, and returns how many have failed.
+    pub fn count_failures(&self, seeds: Range<u64>) -> u64 {
+        (self.count_failures)(seeds).failed_runs()
     }
 }
 
@@ -43,6 +50,7 @@ pub fn versions() -> Vec<Version> {
     all.extend(versions_of("kafka", kafka::MISTAKES, kafka::simulation));
     all.extend(versions_of("lease", lease::MISTAKES, lease::simulation));
     all.extend(versions_of("raft", raft::MISTAKES, raft::simulation));
+    all.extend(versions_of("viewstamped", viewstamped::MISTAKES, viewstamped::simulation));
     all.extend(versions_of("zab", zab::MISTAKES, zab::simulation));
     all
 }
@@ -56,6 +64,9 @@ fn versions_of<M: Copy + Debug + 'static, P: Process + 'static>(
         name,
         is_correct: mistake.is_none(),
         run: Box::new(move |seeds| configure(simulation(mistake)).seeds(seeds).run()),
+        count_failures: Box::new(move |seeds| {
+            configure(simulation(mistake)).seeds(seeds).count_failures()
+        }),
     };
     let mut all = vec![version(protocol.into(), None)];
     for &mistake in mistakes {

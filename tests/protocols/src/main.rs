@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 const USAGE: &str = "\
 usage: protocols [--limit TIME] mistakes [FIRST_SEED] [NAME...]
        protocols [--limit TIME] story [FIRST_SEED] NAME
+       protocols rates RUNS [FIRST_SEED] [NAME...]
        protocols correct RUNS
 NAME is a protocol or a mistake: raft, CommitsOldTerm or raft::CommitsOldTerm.
 TIME limits the search for each mistake. The default is 60s.";
@@ -85,10 +86,25 @@ fn story(args: &[&str], limit: Duration) -> Result<(), String> {
     Ok(())
 }
 
-fn correct(runs: &str) -> Result<(), String> {
-    let Ok(runs @ 1..) = runs.parse::<u64>() else {
-        return Err(format!("invalid number of runs {runs:?}; give a number above 0"));
-    };
+fn parse_runs(text: &str) -> Result<u64, String> {
+    match text.parse::<u32>() {
+        Ok(runs @ 1..) => Ok(runs.into()),
+        _ => Err(format!("invalid number of runs {text:?}; give a number above 0")),
+    }
+}
+
+fn rates(runs: u64, args: &[&str]) -> Result<(), String> {
+    let (first_seed, selected) = select(args)?;
+    println!("{:<32}   failed  seconds", "mistake");
+    for version in selected {
+        let start = Instant::now();
+        let failed = version.count_failures(first_seed..first_seed + runs);
+        println!("{:<32} {failed:>8} {:>8.2}", version.name, start.elapsed().as_secs_f64());
+    }
+    Ok(())
+}
+
+fn correct(runs: u64) -> Result<(), String> {
     for version in versions().iter().filter(|it| it.is_correct) {
         let report = version.run(0..runs).map_err(|it| format!("{}: {it}", version.name))?;
         println!("{}: {report}", version.name);
@@ -104,7 +120,8 @@ fn run(args: &[&str], limit: Duration) -> Result<(), String> {
         },
         ["mistakes", rest @ ..] => mistakes(rest, limit),
         ["story", rest @ ..] => story(rest, limit),
-        ["correct", runs] => correct(runs),
+        ["rates", runs, rest @ ..] => rates(parse_runs(runs)?, rest),
+        ["correct", runs] => correct(parse_runs(runs)?),
         _ => Err(USAGE.into()),
     }
 }

@@ -2,12 +2,12 @@
 
 use protocols::versions;
 
-/// It takes more runs than a test should.
-const TOO_RARE: &str = "kafka::JoinsBeforeEpochStart";
+/// These take more runs than a test should.
+const TOO_RARE: [&str; 2] = ["kafka::JoinsBeforeEpochStart", "viewstamped::ForgetsViewChange"];
 
 #[test]
 fn the_default_seeds_find_the_mistakes_and_tell_them_briefly() {
-    for version in versions().iter().filter(|it| !it.is_correct && it.name != TOO_RARE) {
+    for version in versions().iter().filter(|it| !it.is_correct && !TOO_RARE.contains(&&*it.name)) {
         let failure = version.run(0..1_000).expect_err(&version.name);
         let is_property = ["always", "eventually"].iter().any(|it| failure.reason.starts_with(it));
         let is_short = failure.deviations <= 6 && failure.to_string().lines().count() <= 60;
