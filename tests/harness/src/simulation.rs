@@ -284,6 +284,7 @@ impl Simulation {
         let Some(id) = self.world.stepped() else { return };
         if let Some(recorder) = &mut self.recorder {
             recorder.record(&self.world, &self.clusters, id);
+            recorder.record_sent(&self.world, id);
         }
         if let Err(failure) = self.check_step(id) {
             self.fail(failure);

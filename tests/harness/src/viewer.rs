@@ -103,6 +103,7 @@ pub(crate) fn page<'a>(
         lanes: lanes(trace, states),
         trace: trace.iter().collect(),
         kinds: kinds(trace),
+        origins: origins(trace, states),
         hidden_notes: HIDDEN_NOTES.to_vec(),
         failure: failure.map(|failure| Failure {
             property: headline(failure, trace),
@@ -198,6 +199,35 @@ fn kinds(trace: &[Record]) -> BTreeMap<usize, &str> {
         }
     }
     kinds
+}
+
+/// Returns the event that sent each message. Assumes that equal messages of the same moment arrive
+/// in the order in which they were sent.
+#[inline]
+fn origins(trace: &[Record], states: &StateHistory) -> BTreeMap<usize, u64> {
+    let mut steps: BTreeMap<_, Vec<u64>> = BTreeMap::new();
+    for it in &states.sent {
+        steps.entry((it.from, Some(it.to), it.at, &it.text)).or_default().push(it.event);
+    }
+    let mut origins = BTreeMap::new();
+    for (position, record) in trace.iter().enumerate() {
+        let (Event::Deliver { from, sent, message } | Event::Drop { from, sent, message, .. }) =
+            &record.event
+        else {
+            continue;
+        };
+        let Some(events) = steps.get_mut(&(*from, record.node, *sent, message)) else { continue };
+        // A message that is lost at once overtakes those of earlier steps.
+        let is_lost_at_once = matches!(record.event, Event::Drop { .. }) && *sent == record.at;
+        let latest = events.iter().rposition(|event| *event < record.number).unwrap_or(0);
+        let which = if is_lost_at_once { latest } else { 0 };
+        origins.insert(position, events[which]);
+        // The last one stays for a duplicate.
+        if events.len() > 1 {
+            events.remove(which);
+        }
+    }
+    origins
 }
 
 #[inline]

@@ -56,6 +56,8 @@ struct Records {
     /// The sender of a message. This column and those below have values only for messages.
     from: Vec<i64>,
     sent: Vec<i64>,
+    /// The number of the event whose step sent the message, if that is known.
+    origin: Vec<i64>,
     kind: Vec<i64>,
     /// Why the message was lost.
     loss: Vec<i64>,
@@ -150,6 +152,7 @@ impl Tables {
             };
             out.from.push(of_node(from));
             out.sent.push(or_none(sent));
+            out.origin.push(or_none(page.origins.get(&position).copied()));
             out.kind.push(or_none(kind));
             out.loss.push(or_none(loss));
             out.duplicated.push(u8::from(duplicated));

@@ -76,6 +76,10 @@ pub struct Page<'a> {
     /// Names for the kinds of some messages, by the message's position in `trace`. The other kinds
     /// are named after the `Debug` text of the message. The page can hide all messages of a kind.
     pub kinds: BTreeMap<usize, &'a str>,
+    /// The [number](Record::number) of the event whose step sent a message, by the message's
+    /// position in `trace`. For other messages, the page names all steps that their sender took at
+    /// that time.
+    pub origins: BTreeMap<usize, u64>,
     /// Notes that aren't drawn in the timeline, for example because there are too many.
     pub hidden_notes: Vec<&'a str>,
     /// Why the run failed. The page opens at this moment.

@@ -94,6 +94,19 @@ pub struct ClientCall {
     pub is_read: bool,
 }
 
+/// A message, and the step that sent it. The trace tells only when a message was sent, and a node
+/// may take several steps at the same time.
+#[derive(Clone, Debug)]
+pub(crate) struct SentMessage {
+    /// The [number](Record::number) of the event that caused the step.
+    pub event: u64,
+    pub from: NodeId,
+    pub to: NodeId,
+    pub at: SimTime,
+    /// The `Debug` text, as in the trace.
+    pub text: String,
+}
+
 /// The states of all servers during a run.
 #[derive(Clone, Debug, Default)]
 pub struct StateHistory {
@@ -107,6 +120,7 @@ pub struct StateHistory {
     pub calls: Vec<ClientCall>,
     /// Whether the states tell only terms, leaders and applied commands, as for a solution in Go.
     pub is_opaque: bool,
+    pub(crate) sent: Vec<SentMessage>,
 }
 
 /// Records the [`StateHistory`] of a run.
@@ -175,6 +189,19 @@ impl StateRecorder {
         let Some(node) = world.node(id) else { return };
         let Some(replica) = node.replica() else { return };
         self.record_server(world, id, cluster, replica, &|command| node.describe(command));
+    }
+
+    /// Records the messages that a server or a client has sent in its step.
+    pub(crate) fn record_sent(&mut self, world: &World<Node>, from: NodeId) {
+        // Messages that wait for a sync leave when it ends.
+        let is_origin = |it: &&Record| {
+            it.node == Some(from) && (is_step(&it.event) || it.event == Event::Synced)
+        };
+        let Some(origin) = world.trace().records().rev().find(is_origin) else { return };
+        for (to, message) in world.sent() {
+            let (event, at, text) = (origin.number, world.now(), format!("{message:?}"));
+            self.history.sent.push(SentMessage { event, from, to: *to, at, text });
+        }
     }
 
     /// Records the state of a server after its step. `cluster` is the number of its cluster, and
@@ -301,17 +328,14 @@ fn log_of(
 /// Returns the trace record of the event that caused the latest step of a node. Later records of
 /// the node may be about messages that it sent.
 fn cause<P: Process>(world: &World<P>, id: NodeId) -> Option<&Record> {
-    world.trace().records().rev().find(|record| {
-        let is_step = matches!(
-            record.event,
-            Event::Boot { .. }
-                | Event::Deliver { .. }
-                | Event::Lost { .. }
-                | Event::Wake
-                | Event::Poke
-        );
-        is_step && record.node == Some(id)
-    })
+    world.trace().records().rev().find(|record| is_step(&record.event) && record.node == Some(id))
+}
+
+fn is_step(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::Boot { .. } | Event::Deliver { .. } | Event::Lost { .. } | Event::Wake | Event::Poke
+    )
 }
 
 /// Returns the state of the server `id`. `view` is `None` if the server doesn't show its Raft.

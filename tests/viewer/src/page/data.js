@@ -8,7 +8,9 @@ const count = records.number.length;
 const NONE = -1;
 
 records.event = records.event.map((event) => run.events[event]);
-for (const column of ["number", "at", "sent"]) records[column] = Float64Array.from(records[column]);
+for (const column of ["number", "at", "sent", "origin"]) {
+  records[column] = Float64Array.from(records[column]);
+}
 for (const column of ["node", "from", "kind", "loss", "duplicated", "text"]) {
   records[column] = Int32Array.from(records[column]);
 }

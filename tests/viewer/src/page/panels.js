@@ -46,23 +46,49 @@ function jump(record, text, className = null) {
   return element("button", { click: () => goTo(record), title: describe(record), class: className }, text);
 }
 
-// The messages that were sent in the step of a record.
-function sentIn(record) {
-  const [node, at] = [records.node[record], records.at[record]];
-  const sent = [];
-  if (node === NONE) return sent;
-  forEachMessage(at, at, (message) => {
-    if (records.from[message] === node && records.sent[message] === at) sent.push(message);
-  });
-  return sent;
+// The events in which a node can send. A trace may show only the notes of a step.
+const STEPS = ["boot", "deliver", "wake", "poke", "synced", "connection lost", "note"];
+
+// The events whose steps may have sent a message. There are several if the run doesn't tell which
+// of the sender's steps at that time it was, and none if the trace doesn't have the step.
+function originsOf(message) {
+  const sent = records.sent[message];
+  const all = laneOf[records.from[message]].records;
+  const events = [];
+  let i = firstPosition(all.length, (position) => records.at[all[position]] >= sent);
+  for (; all[i] < message && records.at[all[i]] === sent; i++) {
+    const [record, event] = [all[i], records.number[all[i]]];
+    if (event === records.origin[message]) return [event];
+    const isFirstOfEvent = records.number[record - 1] !== event;
+    if (isFirstOfEvent && STEPS.includes(records.event[record])) events.push(event);
+  }
+  const isLostAtOnce = isLost(message) && records.at[message] === sent;
+  return isLostAtOnce ? events.slice(-1) : events;
 }
 
-// The step that sent a message, or null if the trace doesn't have it.
-function senderStep(message) {
-  const lane = laneOf[records.from[message]];
-  const position = firstPosition(lane.records.length, (i) => records.at[lane.records[i]] >= records.sent[message]);
-  const record = lane.records[position];
-  return record !== undefined && records.at[record] === records.sent[message] ? record : null;
+// The messages that the step of a record has sent, and those that it may have sent.
+function sentIn(record) {
+  const [node, at] = [records.node[record], records.at[record]];
+  const [surely, perhaps] = [[], []];
+  forEachMessage(at, at, (message) => {
+    if (records.from[message] !== node || records.sent[message] !== at) return;
+    const origins = originsOf(message);
+    if (!origins.includes(records.number[record])) return;
+    if (origins.length === 1) surely.push(message); else perhaps.push(message);
+  });
+  return { surely, perhaps };
+}
+
+function linkToOrigin(message) {
+  const origins = originsOf(message);
+  if (!origins.length) return transitOf(message);
+  const doubt = origins.length > 1 ? `, in one of the events ${origins.join(", ")}` : "";
+  return jump(firstRecordOf(origins[0]), transitOf(message) + doubt, "transit");
+}
+
+function linkToArrival(message) {
+  const text = `${isLost(message) ? "✕" : "→"} n${records.node[message]}  ${textOf(message)}`;
+  return jump(message, text, isLost(message) ? "lost" : null);
 }
 
 function showEvent() {
@@ -74,15 +100,12 @@ function showEvent() {
     list.append(element("dt", {}, term), ...details.map((it) => element("dd", {}, it)));
   for (let it = firstRecordOf(event); it < count && records.number[it] === event; it++) {
     add(records.event[it], element("code", { class: records.event[it] === "drop" ? "lost" : null }, describe(it)));
-    if (!isMessage(it)) continue;
-    const origin = senderStep(it);
-    add("in transit", origin === null ? transitOf(it) : jump(origin, transitOf(it), "transit"));
+    if (isMessage(it)) add("in transit", linkToOrigin(it));
   }
-  const sent = sentIn(record);
-  if (sent.length) {
-    add("sent in this step", ...sent.map((message) => jump(message,
-      `${isLost(message) ? "✕" : "→"} n${records.node[message]}  ${textOf(message)}`,
-      isLost(message) ? "lost" : null)));
+  const { surely, perhaps } = sentIn(record);
+  if (surely.length) add("sent in this step", ...surely.map(linkToArrival));
+  if (perhaps.length) {
+    add("sent in this or another step at the same time", ...perhaps.map(linkToArrival));
   }
   const state = lane && stateAfter(lane, event);
   if (state?.event === event) {
