@@ -1,17 +1,40 @@
-// Searches messages, notes and the names of events.
+// Searches the words that the page shows for a record, and the failure.
 
 const MAX_HITS_LISTED = 300;
-let lowerCaseTexts = null; // Filled by the first search.
+let searchTexts = null; // Filled by the first search.
+
+// Replacing single spaces too would make the first search of a long run ten times slower.
+const normalise = (text) => text.toLowerCase().replace(/\s\s+|\n/g, " ");
+const failureText = () => `${run.failure.property}: ${run.failure.facts}`;
+
+// The row of a record without its time, and the other words that the panels and menus use for it.
+function searchTextOf(record) {
+  const words = [`${nameOf(records.node[record])} ${describe(record)}`, records.event[record]];
+  if (isMessage(record)) {
+    words.push(run.kinds[records.kind[record]][0]);
+    if (isLate(record)) words.push("late");
+    if (records.duplicated[record]) words.push("duplicated");
+  }
+  if (record === failureRecord) words.push(failureText());
+  return normalise(words.join(" · "));
+}
+
+// The row of a hit. If the failure has the words that were searched for, its row shows them.
+function hitText(record) {
+  const query = normalise(byId("search").value.trim());
+  if (record !== failureRecord || !normalise(failureText()).includes(query)) {
+    return summaryOf(record);
+  }
+  return `${millis(records.at[record])}  ✕ ${failureText()}`;
+}
 
 function search(query) {
-  const text = query.trim().toLowerCase();
-  lowerCaseTexts ??= run.texts.map((it) => it.toLowerCase());
+  const text = normalise(query.trim());
+  searchTexts ??= Array.from({ length: count }, (_, record) => searchTextOf(record));
   view.hits = [];
   if (text) {
-    const isHit = lowerCaseTexts.map((it) => it.includes(text));
-    const events = new Set(run.events.filter((it) => it.includes(text)));
     for (let record = 0; record < count; record++) {
-      if (isHit[records.text[record]] || events.has(records.event[record])) view.hits.push(record);
+      if (searchTexts[record].includes(text)) view.hits.push(record);
     }
   }
   showHits();
@@ -44,7 +67,7 @@ function showHits() {
   const rest = hits.length - listed.length;
   byId("hits").replaceChildren(
     element("h2", {}, hits.length === 1 ? "1 hit" : `${total} hits`),
-    ...listed.map((record) => jump(record, summaryOf(record), record === view.cursor ? "here" : null)),
+    ...listed.map((record) => jump(record, hitText(record), record === view.cursor ? "here" : null)),
     rest ? element("p", { class: "note" }, `and ${rest.toLocaleString("en")} more; n goes to the next hit`) : "",
   );
 }
