@@ -185,11 +185,12 @@ function serverRow({ lane, state }, low, end, event) {
     element("span", {
       class: "chip", title: down ? "down" : ROLES[state.role],
       style: down ? null : `background:${termColour(state.term)};color:${termTextColour(state.term)}`,
-    }, `${down ? "down" : ROLE_LETTERS[state.role] || (run.opaque ? "" : "F")} t${state.term}`),
+    }, `${down ? "down" : ROLE_LETTERS[state.role] || (showsVotes ? "F" : "")} t${state.term}`),
   );
   if (!run.opaque) {
+    const vote = state.vote === NONE ? "no vote" : `vote n${state.vote}`;
     status.append(
-      field("vote", state.vote === NONE ? "no vote" : `vote n${state.vote}`, "vote"),
+      field("vote", showsVotes ? vote : "vote ?", "vote"),
       field("commit", `commit ${state.commit}`, "count"),
     );
   }
@@ -280,7 +281,8 @@ function showLegend() {
     return element("span", {}, canvas, text);
   };
   const hasStates = run.states.length > 0;
-  const roles = run.opaque ? [2, 0] : [2, 1, 0];
+  const hasCandidates = lanes.some((lane) => lane.terms.some(({ role }) => role === 1));
+  const roles = showsVotes || hasCandidates ? [2, 1, 0] : [2, 0];
   const arrow = (style) => (cx) => drawArrow(cx, [0, 8, style.isLost ? 28 : 32, 8], style);
   byId("legend").replaceChildren(
     sample("delivered", arrow({})),

@@ -1,6 +1,12 @@
 // The state of each server at any moment, from its recorded changes.
 
-const ROLES = [run.opaque ? "not leader" : "follower", "candidate", "leader"];
+// A term begins with a candidate's vote for itself. So servers that have terms but never a vote
+// don't show their votes. Their candidates can't be told from followers either.
+const hasTerms = run.states.some(([, [, , term]]) => term > 0);
+const hasVotes = run.states.some(([, [, , , vote]]) => vote !== NONE);
+const showsVotes = !run.opaque && (hasVotes || !hasTerms);
+
+const ROLES = [showsVotes ? "follower" : "not leader", "candidate", "leader"];
 const ROLE_LETTERS = ["", "C", "L"];
 
 for (const [event, fields, log] of run.states) {
@@ -90,7 +96,7 @@ function describeChanges(before, after) {
   compare("role", "role", (role) => ROLES[role]);
   compare("term", "term");
   if (!run.opaque) {
-    compare("vote", "vote", nodeText);
+    if (showsVotes) compare("vote", "vote", nodeText);
     compare("leader", "leader", nodeText);
     compare("commit", "commit");
   }
