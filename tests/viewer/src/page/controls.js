@@ -41,7 +41,7 @@ function goTo(record) {
     }
   }
   showEvent();
-  showServers();
+  showServersAtCursor();
   showHits();
   saveAddress();
   redraw();

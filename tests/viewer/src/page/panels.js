@@ -122,9 +122,20 @@ function showEvent() {
 // ---- the servers ----------------------------------------------------------------------------------
 
 const CELL = 28; // The width of a log entry with its gap, as in page.css.
-let chosenCluster = null; // The cluster that was chosen by its button.
 let shownCluster = 0;
 let lastShown = null; // The last index to show, or null for the end of the log.
+
+function chooseCluster(cluster) {
+  if (cluster !== shownCluster) lastShown = null;
+  shownCluster = cluster;
+  showServers();
+}
+
+function showServersAtCursor() {
+  const receiver = laneOf[records.node[view.cursor]];
+  const sender = laneOf[records.from[view.cursor]];
+  chooseCluster(receiver?.cluster ?? sender?.cluster ?? shownCluster);
+}
 
 function showServers() {
   const panel = byId("servers");
@@ -132,8 +143,6 @@ function showServers() {
     panel.hidden = true;
     return;
   }
-  const [receiver, sender] = [records.node, records.from].map((column) => laneOf[column[view.cursor]]);
-  shownCluster = chosenCluster ?? receiver?.cluster ?? sender?.cluster ?? shownCluster;
   const event = count ? records.number[view.cursor] : 0;
   const servers = run.clusters[shownCluster].nodes.map((node) =>
     ({ lane: laneOf[node], state: stateAfter(laneOf[node], event) }));
@@ -146,10 +155,13 @@ function showServers() {
   if (run.clusters.length > 1) {
     run.clusters.forEach(({ name }, number) => head.append(element("button", {
       "aria-pressed": String(number === shownCluster),
-      click: () => { chosenCluster = number; lastShown = null; showServers(); },
+      click: () => chooseCluster(number),
     }, name)));
   }
-  const scroll = (by) => () => { lastShown = Math.min(last, Math.max(room, end + by)); showServers(); };
+  const scroll = (by) => () => {
+    lastShown = end + by < last ? Math.max(room, end + by) : null;
+    showServers();
+  };
   if (low > 1 || end < last) {
     head.append(
       element("button", { "aria-label": "Earlier entries", click: scroll(-room + 2) }, "‹"),
