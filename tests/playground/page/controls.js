@@ -30,8 +30,8 @@ function request(message) {
   try {
     answer = state.call(message);
   } catch (error) {
-    play(false);
     notify(error instanceof Refusal ? error.message : "The simulator has stopped at an assertion. Reload the page.");
+    play(false);
     if (error instanceof Refusal) return false;
     throw error;
   }
@@ -70,6 +70,7 @@ function openRun(link) {
   const isOpen = request({ open: link });
   if (!isOpen) state.horizon = horizon;
   if (!state.plan) return false;
+  state.pauseAt = nextPause();
   [$("#situation").value, $("#seed").value] = [state.plan.situation, state.plan.seed];
   for (const box of document.querySelectorAll("#rules input")) box.checked = state.plan.broken.includes(box.value);
   remember();
@@ -83,38 +84,47 @@ function change(old, ...lines) {
 }
 
 function switchRule(name, isBroken) {
-  const { pauseAt } = state;
   change(new RegExp(`^break=${name}$`), ...(isBroken ? [`break=${name}`] : []));
-  state.pauseAt = pauseAt;
+}
+
+function showHarm(rule, example) {
+  keepRun();
+  showLesson(null);
+  openRun(`situation=${example}&break=${rule}&until=0`);
+  play(true);
 }
 
 // Begins a run that no lesson describes.
 function beginAnew(old, line) {
+  keepRun();
   showLesson(null);
   change(new RegExp(`^(\\d|story|until|${old})`), line, "until=0");
 }
 
 function act(...actions) {
+  const lines = state.call("share").link.split("&");
+  const dropsLaterActions = lines.some((line) => Number.parseInt(line) > state.now);
+  if (dropsLaterActions) keepRun();
   actions.every((action) => request({ act: action }));
   remember();
 }
 
 function seek(time) {
   request({ seek: Math.max(0, time) });
-  remember();
+  rememberSoon();
 }
 
 function step() {
   play(false);
   request("step");
-  remember();
+  rememberSoon();
 }
 
 function play(isOn) {
   if (isOn && state.frame.failure) return notify("The run has stopped. Go back in time, or switch the broken rule off.");
   if (isOn && state.now >= state.menu.end) return notify(`A run ends after ${state.menu.end / 1000} simulated seconds.`);
   if (isOn === state.isPlaying) return;
-  if (state.now >= state.pauseAt) state.pauseAt = Infinity;
+  state.pauseAt = nextPause();
   state.isPlaying = isOn;
   $("#play").textContent = isOn ? "Pause" : "Play";
   cancelAnimationFrame(play.next);
@@ -127,6 +137,7 @@ function play(isOn) {
     if (Math.floor(time) > state.now) request({ seek: Math.floor(time) });
     if (!state.isPlaying) return;
     state.time = time;
+    rememberSoon();
     animate(state.frame, time, state.menu.delay, situation().longestTimeout);
     play.next = requestAnimationFrame(tick);
   };
@@ -136,21 +147,8 @@ function play(isOn) {
 
 // ---- the address ----
 
-function address() {
-  const lesson = state.lesson ? `lesson=${state.lesson.dataset.lesson}&step=${state.step + 1}&` : "";
-  return `${location.href.split("#")[0]}#${lesson}${state.call("share").link}`;
-}
-
-// Writes the run into the address soon. Browsers limit how often a page may do that.
-function remember() {
-  remember.timer ??= setTimeout(() => {
-    remember.timer = null;
-    history.replaceState(null, "", address());
-  }, 400);
-}
-
 function openAddress() {
-  const link = location.hash.slice(1);
+  const [url, link] = [location.href, location.hash.slice(1)];
   const settings = new URLSearchParams(link);
   const lesson = LESSONS.find((it) => it.dataset.lesson === settings.get("lesson"));
   if (settings.has("lesson") && !lesson) notify(`The lessons are ${LESSONS.map((it) => it.dataset.lesson).join(", ")}.`);
@@ -161,8 +159,7 @@ function openAddress() {
   showLesson(null);
   openRun("until=0");
   // A wrong link stays in the address, where it can be corrected.
-  clearTimeout(remember.timer);
-  remember.timer = null;
+  setAddress(url);
   play(!link && !matchMedia("(prefers-reduced-motion)").matches);
 }
 
@@ -183,21 +180,31 @@ function showLesson(lesson, step = 0) {
   $("#next").textContent = state.step + 1 < steps.length ? "Next ›" : lesson === LESSONS.at(-1) ? "Done" : "Next lesson ›";
 }
 
+// Playing pauses at the end of a lesson's step.
+function nextPause() {
+  const end = Number(state.lesson?.content.children[state.step].dataset.until);
+  return state.now < end ? end : Infinity;
+}
+
 function playStep() {
   if (!state.lesson) return remember();
-  const { run, until } = state.lesson.content.children[state.step].dataset;
-  openRun(run);
-  state.pauseAt = Number(until);
+  openRun(state.lesson.content.children[state.step].dataset.run);
   // On a narrow screen, the text, the picture and the logs need all the height.
   if (matchMedia("(max-width: 760px)").matches) $("#lesson").scrollIntoView();
   play(true);
 }
 
-function turnPage(by) {
-  if (!state.lesson || state.step + by < 0) return;
-  if (state.step + by < state.lesson.content.children.length) showLesson(state.lesson, state.step + by);
-  else showLesson(LESSONS[LESSONS.indexOf(state.lesson) + 1]);
+function goToStep(lesson, step = 0) {
+  keepRun();
+  showLesson(lesson, step);
   playStep();
+}
+
+function turnPage(by) {
+  if (!state.lesson) return;
+  const [step, at] = [state.step + by, LESSONS.indexOf(state.lesson)];
+  if (step >= state.lesson.content.children.length) goToStep(LESSONS[at + 1]);
+  else if (step >= 0) goToStep(state.lesson, step);
 }
 
 // ---- servers and links ----
@@ -246,11 +253,10 @@ function ask(isWrite) {
 // ---- dialogs ----
 
 function share() {
-  play(false);
   const texts = { ...state.call("share"), link: address(), fingerprint: state.frame.fingerprint };
   for (const [id, text] of Object.entries(texts)) $(`#${id}`).textContent = text;
   for (const button of document.querySelectorAll("[data-copy]")) button.textContent = "Copy";
-  $("#share-dialog").showModal();
+  showDialog("#share-dialog");
 }
 
 async function copy({ target }) {
@@ -262,10 +268,9 @@ async function copy({ target }) {
 }
 
 function showTimeline() {
-  play(false);
   URL.revokeObjectURL($("#save").href);
   $("#save").href = $("iframe").src = URL.createObjectURL(new Blob([state.call("timeline")], { type: "text/html" }));
-  $("#timeline-dialog").showModal();
+  showDialog("#timeline-dialog");
 }
 
 function onKey(event) {
@@ -294,15 +299,16 @@ function connect({ situations, rules, servers, shards }) {
   $("#rules").append(...rules.map(([name, title, where, example]) => element("li", {},
     element("label", {}, element("input", { type: "checkbox", value: name, onchange: ({ target }) => switchRule(name, target.checked) }),
     element("span", {}, `${title} `, element("span", { class: "note" }, `(${where})`))),
-    element("button", { "data-rule": name, "aria-label": `Show the harm: ${title}`, onclick: () =>
-      (showLesson(null), openRun(`situation=${example}&break=${name}&until=0`), play(true)) }, "Show"))));
+    element("button", { "data-rule": name, "aria-label": `Show the harm: ${title}`,
+      onclick: () => showHarm(name, example) }, "Show"))));
   const clicks = {
     play: () => play(!state.isPlaying), step, rewind: () => seek(0), read: () => ask(false), share, timeline: showTimeline,
-    help: () => $("#help-dialog").showModal(), previous: () => turnPage(-1), next: () => turnPage(1), again: playStep,
-    labs: () => $("#labs-dialog").showModal(),
+    previous: () => turnPage(-1), next: () => turnPage(1),
+    again: () => goToStep(state.lesson, state.step),
+    help: () => showDialog("#help-dialog"), labs: () => showDialog("#labs-dialog"),
   };
   const changes = {
-    lessons: (name) => (showLesson(LESSONS.find((it) => it.dataset.lesson === name)), playStep()),
+    lessons: (name) => goToStep(LESSONS.find((it) => it.dataset.lesson === name)),
     situation: (name) => (beginAnew("situation|servers", `situation=${name}`), play(true)),
     servers: (count) => beginAnew("servers", `servers=${count}`),
     seed: (seed) => (/^\d+$/.test(seed.trim()) ? beginAnew("seed", `seed=${seed.trim()}`) : notify("A seed is a whole number such as 7.")),
@@ -316,7 +322,6 @@ function connect({ situations, rules, servers, shards }) {
   addEventListener("pointerdown", ({ target }) => $("#menu").contains(target) || closeMenu());
   addEventListener("keydown", onKey);
   addEventListener("resize", closeMenu);
-  addEventListener("hashchange", openAddress);
   addEventListener("securitypolicyviolation", ({ effectiveDirective, disposition }) => {
     if (effectiveDirective === "frame-src" && disposition === "enforce") $("#no-frame").hidden = false;
   });
@@ -326,6 +331,7 @@ const ready = loadSimulator().then((call) => {
   Object.assign(state, { call, menu: call("menu") });
   drawLegend();
   connect(state.menu);
+  connectHistory();
   openAddress();
   return performance.now();
 }, (error) => {
