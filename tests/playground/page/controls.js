@@ -269,7 +269,10 @@ async function copy({ target }) {
 
 function showTimeline() {
   URL.revokeObjectURL($("#save").href);
-  $("#save").href = $("iframe").src = URL.createObjectURL(new Blob([state.call("timeline")], { type: "text/html" }));
+  const src = URL.createObjectURL(new Blob([state.call("timeline")], { type: "text/html" }));
+  $("#save").href = src;
+  // A new address in the same frame would add an entry to the history.
+  $("iframe").replaceWith(element("iframe", { title: "Timeline", src }));
   showDialog("#timeline-dialog");
 }
 
@@ -322,6 +325,9 @@ function connect({ situations, rules, servers, shards }) {
   addEventListener("pointerdown", ({ target }) => $("#menu").contains(target) || closeMenu());
   addEventListener("keydown", onKey);
   addEventListener("resize", closeMenu);
+  addEventListener("message", ({ source, data }) => {
+    if (source === $("iframe").contentWindow && data === "escape") $("#timeline-dialog").close();
+  });
   addEventListener("securitypolicyviolation", ({ effectiveDirective, disposition }) => {
     if (effectiveDirective === "frame-src" && disposition === "enforce") $("#no-frame").hidden = false;
   });

@@ -271,9 +271,13 @@ const ACTIONS = {
 document.addEventListener("keydown", (event) => {
   const field = byId("search");
   if (event.key === "Escape") {
-    if (!byId("help").open) event.preventDefault(); // Otherwise, browsers clear the search field.
-    for (const menu of document.querySelectorAll(".menu")) menu.open = false;
+    if (byId("help").open) return;
+    event.preventDefault(); // Otherwise, browsers clear the search field.
+    const menus = document.querySelectorAll(".menu[open]");
+    for (const menu of menus) menu.open = false;
     if (document.activeElement === field) picture.focus();
+    // The playground shows this page in a frame of a dialog, and gets no keys from there.
+    else if (!menus.length) parent.postMessage("escape", "*");
     return;
   }
   if (event.target === field && event.key === "Enter") nextHit(event.shiftKey ? -1 : 1);
