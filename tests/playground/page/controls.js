@@ -8,6 +8,8 @@ const state = {
   horizon: 0, pauseAt: Infinity,
   isPlaying: false,
   lesson: null, step: 0,
+  // Whether a click has put the focus where it is, and not the keyboard.
+  isFocusClicked: false,
   // What the picture was built for.
   layout: null,
 };
@@ -176,7 +178,7 @@ function showLesson(lesson, step = 0) {
   }
   const title = element("h2", {}, `${lesson.dataset.title} `, element("small", {}, `${state.step + 1} of ${steps.length}`));
   $("#text").replaceChildren(title, steps[state.step].cloneNode(true));
-  $("#previous").disabled = state.step === 0;
+  $("#previous").disabled = state.step === 0 && lesson === LESSONS[0];
   $("#next").textContent = state.step + 1 < steps.length ? "Next ›" : lesson === LESSONS.at(-1) ? "Done" : "Next lesson ›";
 }
 
@@ -205,6 +207,7 @@ function turnPage(by) {
   const [step, at] = [state.step + by, LESSONS.indexOf(state.lesson)];
   if (step >= state.lesson.content.children.length) goToStep(LESSONS[at + 1]);
   else if (step >= 0) goToStep(state.lesson, step);
+  else if (at > 0) goToStep(LESSONS[at - 1], LESSONS[at - 1].content.children.length - 1);
 }
 
 // ---- servers and links ----
@@ -276,13 +279,21 @@ function showTimeline() {
   showDialog("#timeline-dialog");
 }
 
+// Returns whether a key is meant for the control that has the focus. A control keeps the focus
+// after a click, but then the space bar should still play and pause.
+function isForControl({ key, target }) {
+  if (target.matches("input:not([type=range], [type=checkbox])")) return true;
+  if (key !== " ") return key === "0" && target.id === "shard";
+  if ($("#menu").contains(target)) return true;
+  const pressable = "button, select, summary, input[type=checkbox], [role=button]";
+  return !state.isFocusClicked && target.matches(pressable);
+}
+
 function onKey(event) {
   if (event.key === "Escape") return closeMenu();
-  // After the choice of a lesson, its menu still has the focus.
-  const isTurning = event.target.id === "lessons" && ["n", "p"].includes(event.key);
-  const isTyping = !isTurning && event.target.matches("select, input:not([type=range], [type=checkbox])");
-  const isPressing = event.key === " " && event.target.matches("button, summary, input[type=checkbox], [role=button]");
-  if (isTyping || isPressing || event.ctrlKey || event.metaKey || event.altKey || $("dialog[open]")) return;
+  if (["Tab", "Enter"].includes(event.key)) state.isFocusClicked = false;
+  const hasModifier = event.ctrlKey || event.metaKey || event.altKey;
+  if (hasModifier || isForControl(event) || $("dialog[open]")) return;
   const speed = $("#speed");
   const faster = (by) => { speed.selectedIndex = Math.max(0, Math.min(speed.length - 1, speed.selectedIndex + by)); };
   const run = {
@@ -291,6 +302,7 @@ function onKey(event) {
   }[event.key];
   if (!run) return;
   event.preventDefault();
+  event.stopPropagation();
   run();
 }
 
@@ -323,7 +335,8 @@ function connect({ situations, rules, servers, shards }) {
   $("#ask").onsubmit = (event) => (event.preventDefault(), ask(true));
   $("#move").onsubmit = (event) => (event.preventDefault(), act(`move ${$("#shard").value} ${$("#group").value}`));
   addEventListener("pointerdown", ({ target }) => $("#menu").contains(target) || closeMenu());
-  addEventListener("keydown", onKey);
+  addEventListener("pointerdown", () => { state.isFocusClicked = true; });
+  addEventListener("keydown", onKey, true);
   addEventListener("resize", closeMenu);
   addEventListener("message", ({ source, data }) => {
     if (source === $("iframe").contentWindow && data === "escape") $("#timeline-dialog").close();
