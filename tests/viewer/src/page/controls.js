@@ -304,7 +304,8 @@ function layOut() {
   view.lanes = lanes.filter((lane) => !view.hiddenLanes.has(lane.node));
   const scroller = byId("scroller");
   const room = scroller.clientHeight;
-  const least = markedCalls.length ? 60 : 72; // Marked clients must leave room for their servers.
+  const roomy = markedCalls.length ? 60 : 72; // Marked clients must leave room for their servers.
+  const least = Math.min(roomy, Math.max(46, room / 6)); // Two groups of three should be in view.
   view.laneHeight = Math.floor(Math.min(140, Math.max(least, room / Math.max(1, view.lanes.length))));
   scroller.style.overflowY = view.lanes.length * view.laneHeight > room ? "scroll" : "hidden";
   const width = view.printing ? 1040 : scroller.clientWidth;

@@ -174,7 +174,11 @@ function drawTerms(cx, { terms, y }) {
       : { size: 10.5, weight: role ? 650 : 400, halo: true };
     const texts = role ? [`${ROLE_LETTERS[role]} t${term}`, ROLE_LETTERS[role]] : [`t${term}`];
     const text = texts.find((it) => widthOf(cx, it, style) <= right - start - 2);
-    if (text) label(cx, text, start, role === 2 ? y + 0.5 : y - 11, style);
+    if (!text) continue;
+    // In a low lane, the notes take the room above the bar, so the text gets a gap in the bar.
+    const isInGap = role !== 2 && view.laneHeight < 60;
+    if (isInGap) cx.clearRect(start - 1, y - 5, widthOf(cx, text, style) + 2, 10);
+    label(cx, text, start, role === 2 || isInGap ? y + 0.5 : y - 11, style);
   }
 }
 

@@ -70,4 +70,7 @@ function showHits() {
     ...listed.map((record) => jump(record, hitText(record), record === view.cursor ? "here" : null)),
     rest ? element("p", { class: "note" }, `and ${rest.toLocaleString("en")} more; n goes to the next hit`) : "",
   );
+  const list = byId("hits");
+  const row = list.querySelector(".here");
+  list.scrollTop = row ? row.offsetTop - (list.clientHeight - row.offsetHeight) / 2 : 0;
 }
