@@ -123,16 +123,18 @@ pub(crate) fn html(results: &[Scored], extras: &Extras) -> String {
 }
 
 fn submissions(body: &mut String, results: &[Scored]) {
-    *body += "<table>\n<thead><tr><th>submission</th>";
     let has_final = results.iter().any(|it| it.score.is_adjusted());
+    let mut labels = Vec::new();
     if has_final {
-        *body += "<th class=\"n\">final</th>";
+        labels.push("final".to_string());
     }
-    *body += "<th class=\"n\">points</th><th class=\"n\">of</th>";
+    labels.extend(["points".to_string(), "of".to_string()]);
     let parts = parts(results);
     let counts = |lab: &Lab| parts.iter().any(|part| lab.has(part));
-    for lab in Lab::all().filter(counts) {
-        let _ = write!(body, "<th class=\"n\">lab {}</th>", lab.title());
+    labels.extend(Lab::all().filter(counts).map(|lab| format!("lab {}", lab.title())));
+    *body += "<table class=\"grades\">\n<thead><tr><th>submission</th>";
+    for label in &labels {
+        let _ = write!(body, "<th class=\"n\">{label}</th>");
     }
     *body += "<th>status</th></tr></thead>\n<tbody>\n";
     for result in results {
@@ -153,8 +155,8 @@ fn submissions(body: &mut String, results: &[Scored]) {
             let mine = grade.labs.iter().find(|it| it.lab == lab);
             numbers.push(mine.map(|it| points(it.credit())).unwrap_or_default());
         }
-        for number in numbers {
-            let _ = write!(body, "<td class=\"n\">{number}</td>");
+        for (label, number) in labels.iter().zip(numbers) {
+            let _ = write!(body, "<td class=\"n\" data-label=\"{label}\">{number}</td>");
         }
         let _ = writeln!(body, "<td>{}</td></tr>", status(result));
     }
