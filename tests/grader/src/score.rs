@@ -154,6 +154,14 @@ pub(crate) struct Scored {
     pub score: Score,
 }
 
+impl Scored {
+    /// Returns the status for the teacher, such as `graded, capped`.
+    pub(crate) fn status(&self) -> String {
+        let capped = if self.score.above_caps() > 0 { ", capped" } else { "" };
+        self.grade.status() + capped
+    }
+}
+
 impl Scoring {
     /// Computes the final points. A grade without labs gets those of the assignment.
     pub(crate) fn apply(&self, folder: &str, mut grade: Grade, hand_in: HandIn) -> Scored {

@@ -54,10 +54,9 @@ impl Graded {
         } else {
             grade.points().to_string()
         };
-        let (seconds, status) = (self.time.as_secs_f64(), grade.status());
+        let (seconds, status) = (self.time.as_secs_f64(), self.result.status());
         let saved = if self.is_saved { " (saved)" } else { "" };
-        let capped = if score.above_caps() > 0 { ", capped" } else { "" };
-        format!("{points:>8} {of:>5} {seconds:>7.1}  {status}{capped}{saved}")
+        format!("{points:>8} {of:>5} {seconds:>7.1}  {status}{saved}")
     }
 }
 

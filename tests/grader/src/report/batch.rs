@@ -40,9 +40,11 @@ pub(crate) fn csv(results: &[Scored]) -> String {
         out += ",lost to safety cap,violations";
     }
     out += "\r\n";
-    for Scored { grade, score, .. } in results {
+    for result in results {
+        let Scored { grade, score, .. } = result;
         let (name, credit) = (field(&grade.submission), points(score.credit()));
-        let _ = write!(out, "{name},{},{credit},{}", field(&grade.status()), short(score.points()));
+        let _ =
+            write!(out, "{name},{},{credit},{}", field(&result.status()), short(score.points()));
         for part in &parts {
             let _ = write!(out, ",{}", of_part(grade, score, part).map(points).unwrap_or_default());
         }
@@ -165,10 +167,11 @@ fn submissions(body: &mut String, results: &[Scored]) {
 
 /// Returns the status, the lateness, the violated safety properties, and a link to the failures on
 /// hidden seeds.
-fn status(Scored { folder, grade, score }: &Scored) -> String {
+fn status(result: &Scored) -> String {
+    let Scored { folder, grade, score } = result;
     let first = grade.stopped.as_ref().and_then(|stopped| stopped.why.first());
     let why = first.map(|line| format!(": {}", text(line))).unwrap_or_default();
-    let mut lines = vec![grade.status() + &why];
+    let mut lines = vec![result.status() + &why];
     if score.penalty > 0 {
         lines.push(format!("{}: {}% less", score.hand_in.late, short(score.penalty)));
     } else if score.hand_in.late != Late::No {

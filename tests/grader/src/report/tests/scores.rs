@@ -184,6 +184,7 @@ fn each_report_has_the_cap_and_its_reason() {
     let files = for_teacher(result);
     assert!(files["grades.csv"].ends_with(",170.00,200,,0,,25.00,log matching\r\n"));
     assert!(files["summary.html"].contains("170.00 of 200"));
+    assert!(files["summary.html"].contains("<td>graded, capped<br/>"));
     assert!(files["summary.html"].contains("lab 2 is capped at 70 points"));
 }
 
@@ -206,7 +207,7 @@ fn the_parts_and_scenarios_of_each_report_add_up_to_the_capped_points() {
     assert_eq!(result.score.by_part(), "2A 51.57 of 70, 2B 18.43 of 30, 3A 100.00 of 100");
     let text = report::as_text(&result);
     let summary = for_teacher(result);
-    assert!(summary["grades.csv"].contains(",graded,170.00,200,51.57,18.43,"));
+    assert!(summary["grades.csv"].contains(",\"graded, capped\",170.00,200,51.57,18.43,"));
     for text in files.values().chain(summary.values()).chain([&text]) {
         assert!(!text.contains("95.0"), "{text}");
     }
