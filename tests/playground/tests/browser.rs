@@ -13,6 +13,8 @@
 #[path = "../../lab/tests/viewer/browser.rs"]
 #[allow(dead_code, reason = "the tests of the trace viewer use the rest")]
 mod browser;
+#[path = "browser/navigation.rs"]
+mod navigation;
 
 use browser::Page;
 use labrpc::Rng;

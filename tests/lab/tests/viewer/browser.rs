@@ -5,6 +5,7 @@
 
 use serde_json::{Value, json};
 use std::env;
+use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -111,12 +112,25 @@ impl Page {
             page.call(&format!("{domain}.enable"), &json!({}));
         }
         page.resize(1280, 800);
-        page.call("Page.navigate", &json!({ "url": url }));
-        while !page.loaded {
-            page.receive();
-        }
-        page.settle();
+        page.load("Page.navigate", &json!({ "url": url }));
         page
+    }
+
+    /// Calls a method such as `Page.reload`, and waits until the new page is loaded.
+    pub fn load(&mut self, method: &str, parameters: &Value) {
+        self.loaded = false;
+        self.call(method, parameters);
+        while !self.loaded {
+            self.receive();
+        }
+        self.settle();
+    }
+
+    /// Replaces the page by one with this HTML. That is cheaper than starting another browser.
+    pub fn show(&mut self, html: &str) {
+        let file = tempfile::Builder::new().suffix(".html").tempfile().expect("can create a file");
+        fs::write(&file, html).expect("can write the page");
+        self.load("Page.navigate", &json!({ "url": format!("file://{}", file.path().display()) }));
     }
 
     /// Sets the size of the window, in pixels.

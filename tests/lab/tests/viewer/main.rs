@@ -14,6 +14,7 @@
 mod browser;
 mod controls;
 mod marks;
+mod panels;
 mod shards;
 
 use browser::Page;
