@@ -67,7 +67,7 @@ function showHits() {
   const rest = hits.length - listed.length;
   byId("hits").replaceChildren(
     element("h2", {}, hits.length === 1 ? "1 hit" : `${total} hits`),
-    ...listed.map((record) => jump(record, hitText(record), record === view.cursor ? "here" : null)),
+    ...listed.map((it) => jump(it, hitText(it), it === view.cursor ? "here" : null)),
     rest ? element("p", { class: "note" }, `and ${rest.toLocaleString("en")} more; n goes to the next hit`) : "",
   );
   const list = byId("hits");
