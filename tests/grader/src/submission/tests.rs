@@ -189,11 +189,11 @@ fn archive_bombs_are_refused() {
 
 #[test]
 fn too_many_files_are_refused() {
-    let names: Vec<_> = (0..3000).map(|number| format!("src/{number}.rs")).collect();
+    let names: Vec<_> = (0..5000).map(|number| format!("src/{number}.rs")).collect();
     let files: Vec<_> = names.iter().map(|name| (name.as_str(), "")).collect();
     for (name, content) in [("a.zip", zipped(&files)), ("a.tar", tarred(&files))] {
         let errors = read(name, &content).unwrap_err();
-        assert!(errors[0].contains("more than 2000"), "{errors:?}");
+        assert!(errors[0].contains("more than 4000"), "{errors:?}");
     }
 }
 

@@ -10,7 +10,7 @@ use std::io::Read;
 /// The maximum size of the sources of a submission, in bytes.
 pub(crate) const BYTES: u64 = 16 << 20;
 /// The maximum number of files in a submission.
-pub(crate) const FILES: usize = 2000;
+pub(crate) const FILES: usize = 4000;
 /// The maximum size of a file in bytes.
 pub(crate) const FILE_BYTES: u64 = 1 << 20;
 /// A crate may be at most this many folders deep.
@@ -206,7 +206,7 @@ mod tests {
             tree.add(format!("{number}.rs"), &b""[..]).unwrap();
         }
         let many = tree.add("one-more.rs".into(), &b""[..]).unwrap_err();
-        assert!(many.contains("more than 2000"), "{many}");
+        assert!(many.contains("more than 4000"), "{many}");
 
         let mut tree = Tree::default();
         let megabyte = || io::repeat(b' ').take(FILE_BYTES);
