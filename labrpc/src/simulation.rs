@@ -38,10 +38,10 @@
 //! tries the short chains one by one. The results don't depend on the number of threads. Another
 //! version may draw other faults for a seed, but a saved case keeps its meaning.
 //!
-//! Half of the seeds count time in messages. After a few have arrived, a fault hits a sender or a
-//! receiver, and usually ends the earlier faults. So one failover follows another, whatever the
-//! timeouts are. These *chains* also have *windows*, in which all messages from or to one node have
-//! the same fate. A window is one deviation.
+//! At least half of the seeds count time in messages. After a few have arrived, a fault hits a
+//! sender or a receiver, and usually ends the earlier faults. So one failover follows another,
+//! whatever the timeouts are. These *chains* also have *windows*, in which all messages from or to
+//! one node have the same fate. A window is one deviation.
 //!
 //! Two seeds in five also aim at restarts. A node crashes after a rare step, and the messages of
 //! that step are late or lost. Or one node restarts again and again, and each time gets messages
@@ -51,22 +51,25 @@
 //!
 //! A case is a seed and a list of deviations, such as `seed 7, lose n0-n1#2, crash n1#5 20ms`.
 //! `n0-n1#2` is a message: each link counts its own, from 0. `n1#5` is a step: each node counts its
-//! own, and the setup is step 0. A [story](self#stories) has these numbers at the end of each line.
+//! own, and the setup is step 0. Each step of a [story](self#stories) ends with these numbers.
 //! A set of nodes is a number with bit `i` for node `i`. Shrinking can change the seed.
 //!
 //! | in a case | meaning |
 //! |---|---|
 //! | `real`, after the seed | Clocks begin, and steps overlap with syncs, as on [real nodes](self#faults). |
 //! | `lose n0-n1#2` | The message is lost. If the network duplicates it, the copy shares each fault. |
-//! | `delay n0-n1#2 1s`, `repeat …` | It arrives 1 s late, or now and again then. |
+//! | `delay n0-n1#2 1s` | It arrives 1 s late. |
+//! | `repeat n0-n1#2 1s` | It arrives now, and again after 1 s. |
 //! | `delay-to-restart:2ms n0-n1#2 1s`, `repeat-at-restart:…` | The same, but 2 ms after n1's next restart if that is earlier. |
 //! | `lose-from n0-n1#2 90ms` | From this message on, all messages from n0 are lost for 90 ms. |
 //! | `delay-to:200ms n0-n1#2 90ms` | Those to n1 are each 200 ms late. |
 //! | `delay-at-once-to:200ms n0-n1#2 90ms` | They arrive together and in order, after 200 ms. |
 //! | `repeat-to:…`, `repeat-at-once-to:…` | They arrive, and then again in one of these ways. |
 //! | `pause n1#5 1s`, `stall …`, `isolate …`, `slow-sync …` | The fault begins after this step. After a stall, messages come before the timer. |
-//! | `crash n1#5 1s`, `lose-disk …`, `outage:5 …` | n1 is down for 1 s. It loses its disk, or crashes with n0 and n2. |
-//! | `tear:2 n1#5 1s`, `tear-sends:2 …` | It crashes after two of the step's writes, or when only its second message has left. |
+//! | `crash n1#5 1s` | n1 is down for 1 s. With `lose-disk` in place of `crash`, it also loses its disk. |
+//! | `outage:5 n1#5 1s` | n0 and n2 crash with it. |
+//! | `tear:2 n1#5 1s` | It crashes after two of the step's writes. |
+//! | `tear-sends:2 n1#5 1s` | It crashes when only some messages have left. Each has a bit, in the order of their receivers, and a duplicated one has two. |
 //! | `partition:5 n1#5 1s` | n0 and n2 are split from the others. |
 //! | `cut:4 n1#5 1s`, `cut-to:…`, `cut-from:…` | The link between n1 and n2 is cut, in both directions or in one. |
 //! | `disconnect:4 n1#5` | Their connection breaks. |

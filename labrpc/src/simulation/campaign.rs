@@ -48,6 +48,8 @@ pub(super) struct Campaign<'t, 'a, P: Process> {
     pub stop: Stop,
     /// When the runs have begun, and for how long they may go on.
     time_limit: Option<(RealTime, Duration)>,
+    /// How many runs are made even if the time is up.
+    min_runs: u64,
     jobs: usize,
 }
 
@@ -73,7 +75,7 @@ impl<P: Process> Simulation<'_, P> {
 
     pub(super) fn run_all_seeds(&self) -> Report {
         let mut campaign = Campaign { stop: Stop::Never, ..Campaign::timed(self) };
-        assert!(campaign.try_random().is_ok(), "no failure stops these runs");
+        let Ok(()) = campaign.try_random() else { unreachable!("no failure stops these runs") };
         campaign.show_progress("");
         campaign.report
     }
@@ -91,21 +93,24 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
         let report = Report::new(&test.scope, test.filter.is_some(), names);
         let cores = || thread::available_parallelism().map_or(1, usize::from);
         let jobs = test.jobs.unwrap_or_else(cores);
-        Self { test, report, stop: Stop::AtAny, time_limit: None, jobs }
+        Self { test, report, stop: Stop::AtAny, time_limit: None, min_runs: 1, jobs }
     }
 
     fn timed(test: &'t Simulation<'a, P>) -> Self {
         Self { time_limit: test.time_limit.map(|it| (RealTime::now(), it)), ..Self::new(test) }
     }
 
-    fn is_time_up(&self) -> bool {
-        self.time_limit.is_some_and(|(start, limit)| start.elapsed() >= limit)
+    /// Returns whether it is too late for the run at this place of a batch.
+    fn is_time_up(&self, at: usize) -> bool {
+        let is_owed = self.report.runs() + (at as u64) < self.min_runs;
+        !is_owed && self.time_limit.is_some_and(|(start, limit)| start.elapsed() >= limit)
     }
 
     fn try_random(&mut self) -> Result<(), Found> {
         let usual = if self.time_limit.is_some() { 0..u64::MAX } else { 0..1_000 };
         let mut seeds = self.test.seeds.clone().unwrap_or(usual);
-        seeds.end = seeds.end.max(seeds.start.saturating_add(command::requested_runs()));
+        self.min_runs = command::requested_runs().max(1);
+        seeds.end = seeds.end.max(seeds.start.saturating_add(self.min_runs));
         let (test, census) = (self.test, self.test.census());
         for first in seeds.clone().step_by(BATCH) {
             let count = (seeds.end - first).min(BATCH as u64) as usize;
@@ -146,8 +151,7 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
         let slots: Vec<OnceLock<Outcome>> = (0..count).map(|_| OnceLock::new()).collect();
         let next = AtomicUsize::new(0);
         let work = || {
-            // Without a single run, there would be nothing to report.
-            while !self.is_time_up() || self.report.runs() == 0 && next.load(Relaxed) == 0 {
+            while !self.is_time_up(next.load(Relaxed)) {
                 let at = next.fetch_add(1, Relaxed);
                 let Some(slot) = slots.get(at) else { return };
                 let outcome = slot.get_or_init(|| self.maybe_repeat(at, run(at)));

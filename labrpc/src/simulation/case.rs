@@ -50,6 +50,15 @@ pub(super) enum Point {
     Clock(NodeId),
 }
 
+impl Point {
+    /// Returns the node, or the receiver of a message.
+    #[inline]
+    pub(crate) fn node(self) -> NodeId {
+        let (Self::Message { to: node, .. } | Self::Step { node, .. } | Self::Clock(node)) = self;
+        node
+    }
+}
+
 /// A set of nodes. Bit `i % 64` stands for node `i`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Nodes(pub u64);

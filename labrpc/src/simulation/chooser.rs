@@ -67,8 +67,8 @@ impl<'a> Chooser<'a> {
         if offer.kinds.is_empty() {
             return None;
         }
-        let is_free = !offer.is_copy && !offer.must_take_over;
-        self.points += u64::from(is_free);
+        let may_branch = !offer.is_copy && !offer.must_take_over;
+        self.points += u64::from(may_branch);
         let choice = match &mut self.source {
             Source::Script(script) => find(script, offer.point),
             // A replay knows a message only by its number, so a copy shares its fate.
@@ -81,7 +81,7 @@ impl<'a> Chooser<'a> {
                 None
             }
         };
-        if choice.is_none() && is_free && self.branches.is_some() {
+        if choice.is_none() && may_branch && self.branches.is_some() {
             for kind in offer.kinds.iter() {
                 self.branch(&offer, kind);
             }
@@ -162,7 +162,7 @@ impl<'a> Chooser<'a> {
     #[inline]
     fn branch(&mut self, offer: &Offer, kind: Deviation) {
         let scope = self.scope;
-        let peers = (0..offer.nodes).filter(|it| *it != offer.node().index()).map(Nodes::one);
+        let peers = (0..offer.nodes).filter(|it| *it != offer.point.node().index()).map(Nodes::one);
         let mut add = |action| self.add_branches(offer.point, action);
         match kind {
             Deviation::Lose => add(Action::Lose),

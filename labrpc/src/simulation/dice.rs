@@ -5,7 +5,7 @@
 //! [classes](Class) of points. An aim holds for the whole run, such as "cut off every second node
 //! that is elected". So a chain of faults at rare moments takes one lucky draw, and not one each.
 //!
-//! Half of the seeds draw a [`Chain`] instead. Only chains have windows. Two seeds in five
+//! At least half of the seeds draw a [`Chain`] instead. Only chains have windows. Two seeds in five
 //! also aim at [`Restarts`].
 
 mod chain;
@@ -301,7 +301,7 @@ impl<'a> Dice<'a> {
         let all = Nodes::all(offer.nodes);
         let some = Nodes(all.0 & rng.next_u64());
         let distance = rng.between(1..offer.nodes.max(2) as u64) as usize;
-        let peer = Nodes::one((offer.node().index() + distance) % offer.nodes);
+        let peer = Nodes::one((offer.point.node().index() + distance) % offer.nodes);
         match kind {
             Deviation::Lose => Action::Lose,
             Deviation::Delay => Action::Delay,

@@ -32,6 +32,11 @@ impl<P: Process> Simulation<'_, P> {
         hash.word(world.ids().count() as u64);
         hash.word(self.pokes.len() as u64);
         hash.bytes(format!("{settings} {}", std::any::type_name::<P>()).as_bytes());
+        // Saved commands have the tags of tests without these settings.
+        if self.scope.max_lost_disks > 0 || self.is_recovering.is_some() {
+            hash.word(self.scope.max_lost_disks as u64);
+            hash.word(self.is_recovering.is_some().into());
+        }
         for property in
             [&self.always, &self.eventually, &self.sometimes, &self.finally].into_iter().flatten()
         {

@@ -2,7 +2,6 @@
 
 use super::case::Point;
 use super::scope::{Deviation, Kinds};
-use crate::id::NodeId;
 use crate::persister::Writes;
 use crate::time::SimTime;
 use crate::trace::Fingerprint;
@@ -29,21 +28,12 @@ pub(super) struct Offer {
     pub may_lose_disk: bool,
 }
 
-impl Offer {
-    #[inline]
-    pub(crate) fn node(&self) -> NodeId {
-        match self.point {
-            Point::Message { to: node, .. } | Point::Step { node, .. } | Point::Clock(node) => node,
-        }
-    }
-}
-
 /// What has happened to the nodes of a point.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Moment {
     /// The sender of the message has crashed since it sent it.
     AfterCrash,
-    /// The node has just booted, so a message may answer what it has asked then.
+    /// The node has just booted or is recovering, so a message may answer what it has asked then.
     AfterBoot,
     Usual,
 }

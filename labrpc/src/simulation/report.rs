@@ -64,6 +64,8 @@ pub(super) struct Level {
     pub deviations: usize,
     pub made: u64,
     pub all: u64,
+    /// Whether the time limit has ended it. Its runs are then the first ones, and not a sample.
+    pub is_time_up: bool,
 }
 
 impl Report {
@@ -252,12 +254,17 @@ impl Report {
             }
             Coverage::Search { seeds, durations, levels } => {
                 writeln!(f, "no failure in {runs} of a search, seeds {seeds:?}")?;
-                for &Level { deviations, made, all } in levels {
+                for &Level { deviations, made, all, is_time_up } in levels {
                     let with = count(deviations as u64, "deviation");
                     if all == 0 {
                         writeln!(f, "  no run has more deviations")?;
                     } else if made == all {
                         writeln!(f, "  with {with}: {made} of {all}")?;
+                    } else if is_time_up {
+                        writeln!(
+                            f,
+                            "  with {with}: ONLY the first {made} of {all}, then the time was up"
+                        )?;
                     } else {
                         writeln!(
                             f,

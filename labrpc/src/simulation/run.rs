@@ -16,8 +16,8 @@ use super::watchdog::Watch;
 use super::{Simulation, panics};
 use crate::{Network, NodeId, Process, SimTime, Trace, World};
 use deviations::Step;
-use restarts::Late;
-use room::Told;
+use restarts::AwaitsRestart;
+use room::NotedFault;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::ops::Range;
@@ -75,10 +75,8 @@ struct NodeState {
     next_step: u64,
     /// The number of the step in which it has last booted.
     boot_step: u64,
-    /// Whether the setup has left it down, paused or cut off.
-    has_setup_fault: bool,
     /// The messages that arrive early if it restarts.
-    late: Vec<Late>,
+    late: Vec<AwaitsRestart>,
     /// The crash that waits for a step with writes.
     tear: Option<Tear>,
     /// The links that its deviation has cut.
@@ -111,7 +109,7 @@ struct Run<'r, 'a, 'c, P: Process> {
     windows: Vec<OpenWindow>,
     tasks: BinaryHeap<Reverse<(SimTime, Task)>>,
     /// The deviations that may still last, if there is a trace.
-    told: Vec<Told>,
+    noted: Vec<NotedFault>,
     /// Whether the earlier faults are ending for a new one. No other may begin meanwhile.
     is_making_room: bool,
     lost_disks: usize,
@@ -204,7 +202,7 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
             nodes: vec![NodeState::default(); nodes],
             windows: Vec::new(),
             tasks: BinaryHeap::with_capacity(16),
-            told: Vec::new(),
+            noted: Vec::new(),
             is_making_room: false,
             lost_disks: 0,
             events: 0,
@@ -218,9 +216,6 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
         self.schedule(self.test.scope.during.end, Task::Wait);
         for (number, poke) in self.test.pokes.iter().enumerate() {
             self.schedule(poke.at, Task::Poke(number));
-        }
-        for node in self.world.ids() {
-            self.nodes[node.index()].has_setup_fault = self.has_fault(node);
         }
         self.check_decoding()?;
         self.world.take_note_kinds();

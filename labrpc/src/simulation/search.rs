@@ -38,10 +38,10 @@ impl Sweep {
     /// run of the budget. A fixed place in each stretch could always hit the same kind.
     #[inline]
     fn next_place(&self) -> Option<u64> {
-        let Level { made, all, .. } = self.level;
+        let Level { made, all, is_time_up, .. } = self.level;
         let runs = self.budget.min(all);
         let start = |run| (u128::from(run) * u128::from(all) / u128::from(runs)) as u64;
-        (made < runs).then(|| Rng::new(made).between(start(made)..start(made + 1)))
+        (made < runs && !is_time_up).then(|| Rng::new(made).between(start(made)..start(made + 1)))
     }
 }
 
@@ -56,20 +56,22 @@ impl<P: Process> Campaign<'_, '_, P> {
         let mut all = seeds.end - seeds.start;
         for deviations in 0..=max_deviations {
             if all == 0 {
-                levels.push(Level { deviations: max_deviations, made: 0, all });
+                levels.push(Level { deviations: max_deviations, made: 0, all, is_time_up: false });
                 break;
             }
             let mut sweep = Sweep {
-                level: Level { deviations, made: 0, all },
+                level: Level { deviations, made: 0, all, is_time_up: false },
                 is_last: deviations == max_deviations,
                 budget: max_runs - self.report.runs(),
                 waiting: Vec::new(),
                 parents: Vec::new(),
                 children: 0,
             };
-            while deviations == 0 && sweep.level.made < all.min(sweep.budget) {
-                let seed = seeds.start + sweep.level.made;
-                self.visit(&mut sweep, Case::without_faults(seed))?;
+            if deviations == 0 {
+                while sweep.next_place().is_some() {
+                    let seed = seeds.start + sweep.level.made;
+                    self.visit(&mut sweep, Case::without_faults(seed))?;
+                }
             }
             self.visit_children(&mut sweep, parents)?;
             self.run_waiting(&mut sweep)?;
@@ -128,9 +130,8 @@ impl<P: Process> Campaign<'_, '_, P> {
         let run = |at: usize| test.outcome(chooser(&test.scope, &cases[at]));
         let outcomes = self.run_batch(cases.len(), &run)?;
         if outcomes.len() < cases.len() {
-            // The time is up.
             sweep.level.made -= (cases.len() - outcomes.len()) as u64;
-            sweep.budget = 0;
+            sweep.level.is_time_up = true;
         }
         for Outcome { case, fingerprint, branches, .. } in outcomes {
             if branches > 0 && sweep.budget > sweep.level.all {

@@ -34,6 +34,8 @@ impl<'a, P: Process> Simulation<'a, P> {
     /// [`seeds`](Self::seeds), random runs go on until then. Shrinking a failure takes extra time.
     ///
     /// The number of runs then depends on the machine, but each run and each case still repeats.
+    /// `LAB_SEEDS` gets its runs in any case. A search tries losses first and crashes later, so give
+    /// it a `max_runs` that fits the time if you want an even sample.
     pub fn time_limit(mut self, time: Duration) -> Self {
         self.time_limit = Some(time);
         self
@@ -133,8 +135,14 @@ impl<'a, P: Process> Simulation<'a, P> {
 
     /// Makes the random runs of all seeds, and [counts](Report::failed_runs) those that fail. Use
     /// it to compare settings: it shrinks nothing, and fails no test.
+    ///
+    /// # Panics
+    /// After [`search`](Self::search) or [`replay`](Self::replay).
     #[must_use = "only the report says that runs have failed"]
+    #[track_caller]
     pub fn count_failures(&self) -> Report {
+        let is_random = matches!(self.strategy, Strategy::Random);
+        assert!(is_random, "`count_failures` makes random runs: leave out `search` or `replay`");
         self.watchdog.guard(|| self.run_all_seeds())
     }
 

@@ -74,7 +74,7 @@ impl<P: Process> World<P> {
     }
 
     /// Ends [`hold_messages`](World::hold_messages) and [`lose_messages`](World::lose_messages).
-    /// The held messages arrive now. Unless their link is ordered, they have survived crashes.
+    /// The held messages arrive now. They survive crashes and restarts, except on an ordered link.
     pub fn pass_messages(&mut self) {
         self.filters.clear();
         for from in self.ids() {
@@ -115,7 +115,8 @@ impl<P: Process> World<P> {
     }
 
     /// Takes the messages that a [clogged](World::clog) link or
-    /// [`hold_messages`](World::hold_messages) holds back, in the order of their arrival. They reach their receiver only if you [deliver](World::deliver_held) them.
+    /// [`hold_messages`](World::hold_messages) holds back, in the order of their arrival. They
+    /// reach their receiver only if you [deliver](World::deliver_held) them.
     ///
     /// ```
     /// use labrpc::{Network, World};

@@ -104,6 +104,8 @@ impl<P: Process> World<P> {
     }
 
     pub(crate) fn process(&mut self, due: Due) {
+        // A deviation at this event may have restarted a node.
+        self.last_stepped = None;
         self.process_event(due.event);
     }
 

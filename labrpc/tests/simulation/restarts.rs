@@ -194,7 +194,10 @@ fn a_time_limit_ends_the_runs() {
     assert!(report.to_string().contains("1 run with random faults, seeds 5..6"), "{report}");
     let report = simulation().seeds(0..9).search(3, u64::MAX).time_limit(ms(0)).jobs(1).run();
     let text = report.map_or_else(|it| it.to_string(), |it| it.to_string());
-    assert!(text.contains("with 0 deviations: ONLY 1 of 9"), "{text}");
+    assert!(
+        text.contains("with 0 deviations: ONLY the first 1 of 9, then the time was up"),
+        "{text}"
+    );
     assert_eq!(simulation().time_limit(ms(3_600_000)).check().runs(), 200);
 }
 

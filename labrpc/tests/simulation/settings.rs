@@ -2,20 +2,21 @@
 
 use crate::ms;
 use labrpc::{
-    Chance, Context, Deviation, Instant, Network, NodeId, Process, Simulation, Wire, World,
+    Chance, Context, CrashPoint, Deviation, Instant, Network, NodeId, Process, Simulation, Wire,
+    World,
 };
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 
-pub const NODES: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
+const NODES: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
 
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub struct Beat(u64);
+struct Beat(u64);
 
 impl Wire for Beat {}
 
 /// Saves a sum of all that it has heard, and sends it every 10 ms. Any other event changes the run.
-pub struct Node {
+struct Node {
     sum: u64,
     timer: Instant,
 }
@@ -46,7 +47,7 @@ impl Process for Node {
     }
 }
 
-pub fn add_nodes(world: &mut World<Node>) {
+fn add_nodes(world: &mut World<Node>) {
     for _ in NODES {
         world.add(|cx| Node { sum: labgob::decode(cx.disk.state()).unwrap_or(1), timer: cx.now });
     }
@@ -186,12 +187,54 @@ fn a_fault_can_take_over_from_the_only_faulty_node() {
 
 #[test]
 fn no_fault_takes_over_from_one_of_the_setup() {
+    let faults: [fn(&mut World<Node>); 3] = [
+        |world| world.isolate(NODES[0]),
+        |world| world.pause(NODES[0]),
+        |world| world.crash(NODES[0], CrashPoint::Unsent),
+    ];
+    for fault in faults {
+        let test = Simulation::new(|world| {
+            add_nodes(world);
+            fault(world);
+        });
+        let test = test.max_faulty(1).replay_exactly("seed 0, instead isolate n1#9 1s");
+        assert_eq!(test.run().unwrap_err().property, "faults happen");
+    }
+}
+
+#[test]
+fn a_window_that_has_ended_early_leaves_room() {
+    let case = "seed 0, lose-to n1-n0#0 900ms, instead isolate n1#5 5ms, crash n2#25 5ms";
+    Simulation::new(add_nodes).max_faulty(1).replay_exactly(case).check();
+}
+
+#[test]
+fn the_copy_of_a_message_takes_over_from_no_later_fault() {
     let test = Simulation::new(|world| {
+        let (duplicate, duplicate_delay) = (Chance::of(1, 1), ms(30)..ms(30));
+        let delay = ms(1)..ms(1);
+        world.set_network(Network { delay, duplicate, duplicate_delay, ..Network::reliable() });
         add_nodes(world);
-        world.isolate(NODES[0]);
     });
-    let test = test.max_faulty(1).replay_exactly("seed 0, instead isolate n1#9 1s");
-    assert_eq!(test.run().unwrap_err().property, "faults happen");
+    let test = test.max_faulty(1).always("n2 is back early", |world| {
+        !world.links().is_isolated(NODES[2]) || world.now().as_nanos() < 60_000_000
+    });
+    let test = test.replay_exactly("seed 0, instead lose-to n1-n0#0 5ms, isolate n2#6 60ms");
+    assert_eq!(test.run().unwrap_err().property, "n2 is back early");
+}
+
+#[test]
+fn no_chain_waits_for_a_node_that_stays_down() {
+    let has_takeover = |seed| {
+        let test = Simulation::new(|world| {
+            add_nodes(world);
+            world.crash(NODES[2], CrashPoint::Now);
+        });
+        let test = test.recovering(|_| false).during(ms(0)..ms(100)).durations([ms(25)]);
+        let report = test.seeds(seed..seed + 1).sometimes("it runs", |_| true).count_failures();
+        report.example("it runs").unwrap().contains("instead")
+    };
+    assert!((0..30).any(has_takeover));
 }
 
 #[test]

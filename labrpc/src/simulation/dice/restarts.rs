@@ -1,13 +1,7 @@
 //! Draws the faults that meet a crash or a restart.
 //!
 //! Many bugs of recovery need a message from an earlier life of a node. A random delay rarely ends
-//! just after a restart, and rarely hits the last messages of a node that has crashed. A run
-//! follows one of two plans, or both:
-//!
-//! - Nodes crash after steps that are rare without faults, such as a vote. The messages of these
-//!   steps are late or lost, so they outlast what their sender remembers of them.
-//! - One node crashes again and again, in a chain whose other faults hit its peers. After each
-//!   restart, it gets messages that were meant for its last life.
+//! just after a restart, and rarely hits the last messages of a node that has crashed.
 
 use crate::id::NodeId;
 use crate::rng::Rng;
@@ -17,15 +11,26 @@ use crate::simulation::scope::{Deviation, Scope};
 use Deviation::{Crash, Delay, Lose, Repeat};
 use std::time::Duration;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Plan {
+    /// Nodes crash after steps that are rare without faults, such as a vote. The messages of these
+    /// steps are late or lost, so they outlast what their sender remembers of them.
+    RareSteps,
+    /// One node crashes again and again, in a chain whose other faults hit its peers. After each
+    /// restart, it gets messages that were meant for its last life.
+    Victim,
+    Both,
+}
+
 /// Gives one in `rarity` of the messages at a moment a fault of one of these kinds.
-struct Aim {
+struct MessageRule {
     moment: Moment,
     kinds: &'static [Deviation],
     rarity: u32,
 }
 
 pub(crate) struct Restarts {
-    aims: Vec<Aim>,
+    messages: Vec<MessageRule>,
     /// A bit for each class of steps after which a node crashes, if the class is rare.
     fatal_classes: u128,
     /// One in this many of these steps is hit.
@@ -42,32 +47,34 @@ impl Restarts {
         if !scope.kinds().has(Crash) || !rng.chance(2, 5) {
             return None;
         }
-        let mut rules = Self { aims: Vec::new(), fatal_classes: 0, rarity: 1, victim: None };
-        let plans = [(true, false), (true, false), (true, true), (false, true), (false, true)];
-        let (hits_rare_steps, has_victim) = *rng.pick(&plans)?;
-        if hits_rare_steps {
+        let mut rules = Self { messages: Vec::new(), fatal_classes: 0, rarity: 1, victim: None };
+        let plan = pick(
+            &[Plan::RareSteps, Plan::RareSteps, Plan::Both, Plan::Victim, Plan::Victim],
+            &mut rng,
+        );
+        if plan != Plan::Victim {
             rules.fatal_classes = u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64());
-            rules.rarity = *rng.pick(&[1, 1, 2, 4])?;
+            rules.rarity = pick(&[1, 1, 2, 4], &mut rng);
             let kinds: [&[_]; 3] = [&[Delay], &[Delay, Delay, Lose], &[Delay, Lose]];
-            let (kinds, rarity) = (*rng.pick(&kinds)?, *rng.pick(&[1, 1, 1, 2])?);
-            rules.aims.push(Aim { moment: Moment::AfterCrash, kinds, rarity });
+            let (kinds, rarity) = (pick(&kinds, &mut rng), pick(&[1, 1, 1, 2], &mut rng));
+            rules.messages.push(MessageRule { moment: Moment::AfterCrash, kinds, rarity });
         }
-        if has_victim {
+        if plan != Plan::RareSteps {
             let ids = (0..nodes).map(|it| NodeId::new(it as u16));
             let victims: Vec<_> = ids.filter(|it| scope.includes(*it)).collect();
             rules.victim = Some(*rng.pick(&victims)?);
             let kinds: &[_] = if rng.chance(3, 4) { &[Repeat] } else { &[Repeat, Delay] };
             let mut rarity = 1;
             if rng.chance(1, 4) {
-                rarity = *rng.pick(&[1, 3, 9])?;
-                rules.aims.push(Aim { moment: Moment::Usual, kinds, rarity });
+                rarity = pick(&[1, 3, 9], &mut rng);
+                rules.messages.push(MessageRule { moment: Moment::Usual, kinds, rarity });
             }
-            rules.aims.push(Aim { moment: Moment::AfterBoot, kinds, rarity });
+            rules.messages.push(MessageRule { moment: Moment::AfterBoot, kinds, rarity });
         }
         if rng.chance(1, 2) {
             // Then fewer nodes know what a crash destroys.
-            let rarity = *rng.pick(&[3, 6, 12])?;
-            rules.aims.push(Aim { moment: Moment::Usual, kinds: &[Lose], rarity });
+            let rarity = pick(&[3, 6, 12], &mut rng);
+            rules.messages.push(MessageRule { moment: Moment::Usual, kinds: &[Lose], rarity });
         }
         Some(rules)
     }
@@ -85,17 +92,17 @@ impl Restarts {
             return is_hit.then(|| Choice::new(offer.point, Action::Crash, draw_short(scope, rng)));
         }
         let sixteenths = |count: u64| (scope.longest() / 16).saturating_mul(count as u32);
-        for aim in self.aims.iter().filter(|it| it.moment == offer.moment) {
-            let kind = *rng.pick(aim.kinds)?;
-            if !offer.kinds.has(kind) || !rng.chance(1, aim.rarity) {
+        for rule in self.messages.iter().filter(|it| it.moment == offer.moment) {
+            let kind = pick(rule.kinds, rng);
+            if !offer.kinds.has(kind) || !rng.chance(1, rule.rarity) {
                 continue;
             }
             let (action, lasts) = if kind == Lose {
                 (Action::Lose, Duration::ZERO)
-            } else if aim.moment == Moment::AfterCrash {
+            } else if rule.moment == Moment::AfterCrash {
                 let limit = 2 << rng.below(5);
                 (Action::Delay, sixteenths(rng.between(1..limit + 1)))
-            } else if self.victim == Some(offer.node()) {
+            } else if self.victim == Some(offer.point.node()) {
                 let lag = if rng.chance(3, 4) { Duration::ZERO } else { draw_short(scope, rng) };
                 let action =
                     if kind == Delay { Action::DelayToRestart } else { Action::RepeatAtRestart };
@@ -121,4 +128,9 @@ impl Restarts {
 #[inline]
 pub(super) fn draw_short(scope: &Scope, rng: &mut Rng) -> Duration {
     (scope.durations[0] / 16).saturating_mul(rng.between(1..17) as u32)
+}
+
+#[inline]
+fn pick<T: Copy>(options: &[T], rng: &mut Rng) -> T {
+    *rng.pick(options).expect("there is an option")
 }

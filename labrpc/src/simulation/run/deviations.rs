@@ -1,7 +1,7 @@
 //! Offers the chooser the deviations that are possible at each point, and applies its choices.
 
-use super::restarts::Late;
-use super::room::{Room, Told};
+use super::restarts::AwaitsRestart;
+use super::room::{NotedFault, Room};
 use super::{Run, Task, Violation};
 use crate::simulation::case::{Action, Choice, Direction, Nodes, Point};
 use crate::simulation::offer::{Class, Moment, Offer};
@@ -67,7 +67,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
             }
             let object = object(self.world);
             self.world.annotate(node, DEVIATION, story::describe(choice, &object, lasts));
-            self.told.push(Told { choice, object, since, lasts });
+            self.noted.push(NotedFault { choice, object, since, lasts });
         }
     }
 
@@ -125,7 +125,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
         if !self.may_deviate() {
             return Ok(true);
         }
-        if self.test.is_recovering.is_none() || !self.world.ids().any(|it| self.must_recover(it)) {
+        if !self.must_chain_wait() {
             self.chooser.on_message(from, to);
         }
         if !is_accepted {
@@ -142,7 +142,12 @@ impl<P: Process> Run<'_, '_, '_, P> {
         if let Action::Window(window) = choice.action {
             return self.open_window(choice, window, message);
         }
-        self.record(to, choice, Task::Wait, |world| world.describe(message));
+        // On an ordered link, the receiver's crash would lose the message.
+        if matches!(choice.action, Action::DelayToRestart(_)) && self.world.links().are_ordered {
+            return Ok(true);
+        }
+        let copy = if is_copy { "the copy of " } else { "" };
+        self.record(to, choice, Task::Wait, |world| format!("{copy}{}", world.describe(message)));
         Ok(self.apply(choice.action, choice.lasts, message))
     }
 
@@ -157,11 +162,8 @@ impl<P: Process> Run<'_, '_, '_, P> {
             message = self.world.copy(message);
         }
         self.world.delay(message, delay);
-        // On an ordered link, the receiver's crash loses the message.
-        if let Action::DelayToRestart(lag) | Action::RepeatAtRestart(lag) = action
-            && !self.world.links().are_ordered
-        {
-            let late = Late { message, at_latest: self.world.now() + delay, lag };
+        if let Action::DelayToRestart(lag) | Action::RepeatAtRestart(lag) = action {
+            let late = AwaitsRestart { message, at_latest: self.world.now() + delay, lag };
             self.nodes[message.to.index()].late.push(late);
         }
         is_repeated
@@ -277,6 +279,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
             Action::LoseDisk => {
                 self.crash(node, choice, Nodes(0));
                 self.lost_disks += 1;
+                self.world.lose_disk(node);
                 return self.world.replace_disk(node, Disk::default());
             }
             _ => return self.crash(node, choice, Nodes(0)),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// A delayed message that arrives early if its receiver restarts.
 #[derive(Clone, Copy)]
-pub(super) struct Late {
+pub(super) struct AwaitsRestart {
     pub message: Arriving,
     /// When it arrives otherwise.
     pub at_latest: SimTime,
@@ -22,7 +22,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
         let state = &mut self.nodes[node.index()];
         state.is_poked = false;
         state.boot_step = state.next_step;
-        for Late { message, at_latest, lag } in std::mem::take(&mut state.late) {
+        for AwaitsRestart { message, at_latest, lag } in std::mem::take(&mut state.late) {
             let at = self.world.now() + lag;
             if at < at_latest {
                 self.world.hasten(message, at);
@@ -36,7 +36,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
     }
 
     /// Returns whether the test says that a running node hasn't recovered yet.
-    pub(super) fn is_recovering(&self, node: NodeId) -> bool {
+    fn is_recovering(&self, node: NodeId) -> bool {
         match (&self.test.is_recovering, self.world.node(node)) {
             (Some(is_recovering), Some(process)) => is_recovering(process),
             _ => false,
@@ -47,6 +47,10 @@ impl<P: Process> Run<'_, '_, '_, P> {
     pub(super) fn must_recover(&self, node: NodeId) -> bool {
         self.test.is_recovering.is_some()
             && (self.world.node(node).is_none() || self.is_recovering(node))
+    }
+
+    pub(super) fn must_chain_wait(&self) -> bool {
+        self.world.ids().any(|it| self.must_recover(it) && !self.has_endless_fault(it))
     }
 
     pub(super) fn moment_at(&self, node: NodeId) -> Moment {

@@ -3,7 +3,7 @@
 use super::{Run, Task};
 use crate::simulation::case::Choice;
 use crate::simulation::outcome::Violation;
-use crate::simulation::story;
+use crate::simulation::story::{self, DEVIATION};
 use crate::{NodeId, Process, SimTime};
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(super) enum Room {
 }
 
 /// A deviation whose note must change if it ends early.
-pub(super) struct Told {
+pub(super) struct NotedFault {
     pub choice: Choice,
     /// See [`story::describe`].
     pub object: String,
@@ -45,7 +45,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
         let Some(most) = self.test.scope.max_faulty else { return Room::Free };
         let (mut lasting, mut ending) = (0, 0);
         for other in self.world.ids().filter(|it| *it != node) {
-            if self.nodes[other.index()].has_setup_fault || self.must_recover(other) {
+            if self.has_endless_fault(other) || self.must_recover(other) {
                 lasting += 1;
             } else if self.has_fault(other) {
                 ending += 1;
@@ -64,9 +64,20 @@ impl<P: Process> Run<'_, '_, '_, P> {
         self.world.node(node).is_some() && !self.world.is_paused(node)
     }
 
-    pub(super) fn has_fault(&self, node: NodeId) -> bool {
+    /// Returns whether a node has a fault that no deviation has caused, and so none ends.
+    pub(super) fn has_endless_fault(&self, node: NodeId) -> bool {
+        let is_planned = |end| self.tasks.iter().any(|&Reverse((_, task))| task == end);
+        if self.world.links().is_isolated(node) && !is_planned(Task::Rejoin(node)) {
+            return true;
+        }
+        let ends = [Task::Restart(node), Task::Resume(node), Task::EndStall(node)];
+        !self.is_running(node) && !ends.into_iter().any(is_planned)
+    }
+
+    fn has_fault(&self, node: NodeId) -> bool {
         let has_cuts = !self.nodes[node.index()].cuts.is_empty();
-        let has_window = self.windows.iter().any(|it| it.node == node);
+        let has_window =
+            self.windows.iter().any(|it| it.node == node && it.ends > self.world.now());
         has_cuts || has_window || !self.is_running(node) || self.world.links().is_isolated(node)
     }
 
@@ -76,7 +87,13 @@ impl<P: Process> Run<'_, '_, '_, P> {
         self.add_to_case(choice);
         self.is_making_room = true;
         for task in self.take_fault_ends() {
-            self.perform(task)?;
+            if let Err(violation) = self.perform(task) {
+                if self.world.trace().is_on() {
+                    let text = format!("the earlier faults have ended for \"{choice}\"");
+                    self.world.annotate(choice.point.node(), DEVIATION, text);
+                }
+                return Err(violation);
+            }
         }
         self.is_making_room = false;
         Ok(())
@@ -93,7 +110,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
         });
         ends.sort_unstable();
         self.close_windows();
-        for Told { choice, object, since, lasts } in std::mem::take(&mut self.told) {
+        for NotedFault { choice, object, since, lasts } in std::mem::take(&mut self.noted) {
             let lasted = self.world.now().since(since);
             if lasted < lasts {
                 let [old, new] = [lasts, lasted].map(|it| story::describe(choice, &object, it));

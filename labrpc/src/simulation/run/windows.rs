@@ -14,7 +14,7 @@ pub(super) struct OpenWindow {
     /// It affects the messages that are due before this time.
     closes: SimTime,
     /// When its last message arrives.
-    ends: SimTime,
+    pub ends: SimTime,
 }
 
 impl<P: Process> Run<'_, '_, '_, P> {
@@ -28,7 +28,7 @@ impl<P: Process> Run<'_, '_, '_, P> {
         let node = window.side.node(first.from, first.to);
         match self.room_for(node) {
             Room::Free => {}
-            Room::ByTakeover if choice.takes_over => self.make_room(choice)?,
+            Room::ByTakeover if choice.takes_over && !first.is_copy => self.make_room(choice)?,
             _ => return Ok(true),
         }
         let now = self.world.now();
@@ -57,6 +57,9 @@ impl<P: Process> Run<'_, '_, '_, P> {
     pub(super) fn close_windows(&mut self) {
         for open in &mut self.windows {
             open.closes = open.closes.min(self.world.now());
+            if !open.window.fate.is_at_once() {
+                open.ends = open.closes + open.window.delay;
+            }
         }
     }
 

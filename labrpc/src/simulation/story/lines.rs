@@ -72,7 +72,7 @@ pub(crate) fn of(trace: &Trace, effects: &Effects, usual_delay: Duration) -> Vec
             if line.role == Role::Step && record.at.since(*sent) > usual_delay {
                 line.head = format!("{}, sent at {}", line.head, wording::millis(sent.as_nanos()));
                 let subject = wording::message(message, *from, to);
-                if deviations.iter().any(|it: &String| it.starts_with(&subject)) {
+                if deviations.iter().any(|it: &String| it.contains(&subject)) {
                     line.role = Role::Aftermath;
                 }
             }

@@ -32,11 +32,11 @@ pub(in crate::simulation) fn describe(choice: Choice, object: &str, lasted: Dura
         Action::Lose => format!("{subject} is lost"),
         Action::Delay => format!("{subject} is delayed by {lasts:?}"),
         Action::Repeat => format!("{subject} will arrive again after {lasts:?}"),
-        Action::DelayToRestart(_) => {
-            format!("{subject} is delayed until its receiver restarts, at most by {lasts:?}")
+        Action::DelayToRestart(lag) => {
+            format!("{subject} is delayed until {}, at most by {lasts:?}", after_restart(lag))
         }
-        Action::RepeatAtRestart(_) => {
-            format!("{subject} will arrive again when its receiver restarts, or after {lasts:?}")
+        Action::RepeatAtRestart(lag) => {
+            format!("{subject} will arrive again {}, or after {lasts:?}", after_restart(lag))
         }
         Action::Window(window @ Window { side, fate, .. }) => {
             let Point::Message { from, to, .. } = point else { return subject };
@@ -75,6 +75,12 @@ pub(in crate::simulation) fn describe(choice: Choice, object: &str, lasted: Dura
             format!("the clock of {subject} drifts: it runs {percent}% {speed}")
         }
     }
+}
+
+#[inline]
+fn after_restart(lag: Duration) -> String {
+    let when = if lag.is_zero() { "just".into() } else { format!("{lag:?}") };
+    format!("{when} after its receiver restarts")
 }
 
 #[inline]
