@@ -298,7 +298,6 @@ impl Run<'_> {
                 queues.start(scope, round);
             }
             let result = self.inject_faults(scope, round, updates).and_then(|()| {
-                self.groups.each(|_, servers| servers.update_if_too_old())?;
                 let recovery = self.wait_for_answers(&round.servers, "fault", write)?;
                 self.longest_recovery = self.longest_recovery.max(recovery);
                 self.wait_for_replacements(recovery)
@@ -442,6 +441,7 @@ impl Run<'_> {
                     Ok(false) | Err(Trouble::Lost) => {}
                 }
                 self.groups.check()?;
+                self.groups.each(|_, servers| servers.update_if_too_old())?;
                 if waited > self.settings.recovery {
                     return Err(format!(
                         "{} doesn't answer, or lags behind, {} s after the last {after}",

@@ -26,12 +26,13 @@ impl Servers {
         if !self.is_mixed() {
             return Ok(());
         }
-        let mut levels = Vec::new();
-        for server in 0..self.processes.len() {
-            levels.extend(retry(|| self.levels(server)));
-        }
+        let levels: Vec<_> = (0..self.processes.len()).filter_map(|it| self.levels(it)).collect();
         let needed = levels.iter().map(|it| it.folder).max().unwrap_or(0);
-        if levels.iter().any(|it| it.program < needed) { self.update_all() } else { Ok(()) }
+        if levels.iter().any(|it| it.program < needed) {
+            println!("a server is too old for level {needed}, so all are updated now");
+            self.update_all()?;
+        }
+        Ok(())
     }
 
     fn levels(&self, server: usize) -> Option<Levels> {
