@@ -37,7 +37,7 @@ impl Process for Node {
     fn on_message(&mut self, cx: &mut Context<'_, Message>, from: NodeId, message: Message) {
         match message {
             Message::Ask { life } if !self.is_recovering() => {
-                cx.send(from, Message::Answer { life })
+                cx.send(from, Message::Answer { life });
             }
             Message::Answer { life } if life != self.life => self.has_old_answer = true,
             Message::Answer { .. } if !self.answered.contains(&from) => self.answered.push(from),
