@@ -27,6 +27,16 @@ impl<C: Testbed> Courier<C> {
         Self { lab: lab.clone(), links }
     }
 
+    /// Holds the messages that some nodes send to another.
+    pub(crate) fn one_way(lab: &Script<C>, senders: &[NodeId], to: NodeId) -> Self {
+        let mut links = Vec::new();
+        for &from in senders {
+            lab.world(|world| world.clog(from, to));
+            links.push((from, to));
+        }
+        Self { lab: lab.clone(), links }
+    }
+
     /// Takes the messages that are held. They are lost unless the script delivers them.
     pub(crate) fn take(&self) -> Vec<HeldMessage> {
         let mut messages = Vec::new();

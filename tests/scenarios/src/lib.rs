@@ -16,7 +16,7 @@
 #[cfg(any(feature = "lab3", feature = "lab4a", feature = "rsm", feature = "moves"))]
 mod adversary;
 pub mod catalogue;
-#[cfg(any(feature = "lab3", feature = "lab4a", feature = "moves"))]
+#[cfg(any(feature = "lab3", feature = "lab4a", feature = "rsm", feature = "moves"))]
 mod courier;
 mod decided;
 pub mod fuzz;

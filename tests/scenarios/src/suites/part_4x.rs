@@ -61,7 +61,7 @@ scenarios! { "4x" names_4x, ShardCluster;
     snapshot_crashes_4x: 3 reliable 1000, 1 results []
         "a server crashes after each write of a step that saves a snapshot, and then leads";
     lost_entries_4x: 3 reliable 1000, 1 results []
-        "clients wait at a deposed leader, whose entries other entries or a snapshot replace";
+        "clients wait at a deposed leader, whose entries are replaced, or acknowledged late";
     snapshot_phases_4x: 3 reliable 1, 1 results []
         "a server loads a snapshot from each phase of a shard's move, and then leads";
     repeated_requests_4x: 3 reliable 1000, 1 results []

@@ -1,7 +1,8 @@
-//! The scripts about sessions and snapshots that parts 3X and 4X share. They need a limit of 1,000
+//! The scripts that parts 3X and 4X share. Those about sessions and snapshots need a limit of 1,000
 //! bytes on the Raft state. `tests/scenarios/SITUATIONS-SERVICES.md` lists what they reach.
 
 pub(super) mod crashes;
+pub(super) mod late_acks;
 pub(super) mod lost_entries;
 pub(super) mod repeats;
 pub(super) mod target;

@@ -3,8 +3,10 @@
 mod retry;
 
 use super::random_faults::{ids, recover};
+use super::snapshots::store;
 use crate::suites::background::{Background, outlast, prevent_leaders, restart_all, set_links};
 use crate::suites::generic::{check_appends, token};
+use crate::suites::sessions::late_acks::get_before_late_acks;
 use crate::suites::sessions::target::{Source, Target};
 use harness::kv_cluster::{Client, ELECTION_MS, KvLab};
 use harness::property::{NoProgress, Rule, Unsafe};
@@ -465,5 +467,5 @@ pub(super) async fn late_replies_3x(lab: KvLab) -> Outcome {
         let value = late_read.await;
         check_appends(&value, writer.number, 2 * round + 1..2 * round + 2)?;
     }
-    Ok(())
+    get_before_late_acks(&store(&lab)).await
 }

@@ -9,7 +9,7 @@ use crate::suites::sessions::target::{Source, Target};
 use harness::Outcome;
 use harness::kv_cluster::{KvCluster, KvLab};
 
-fn store(lab: &KvLab) -> Store<KvCluster> {
+pub(super) fn store(lab: &KvLab) -> Store<KvCluster> {
     Store::new(lab, KvLab::client, ids(lab, &lab.everyone()))
 }
 

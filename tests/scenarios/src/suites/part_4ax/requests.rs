@@ -3,6 +3,7 @@
 use crate::courier::Courier;
 use crate::suites::background::{Background, repair, set_links};
 use crate::suites::sessions::connect;
+use crate::suites::sessions::late_acks::{LateAcks, Pending};
 use crate::suites::sessions::target::{STOPPED, Source, Target};
 use harness::property::{NoProgress, Unsafe};
 use harness::run::Testbed;
@@ -116,6 +117,37 @@ pub(super) async fn deposed_leader_4ax(lab: ShardLab) -> Outcome {
         for call in calls {
             call.await;
         }
+    }
+    query_before_late_acks(&lab, checker).await
+}
+
+/// Lets a query arrive at a deposed leader before each kind of [late acknowledgement](LateAcks).
+async fn query_before_late_acks(lab: &ShardLab, checker: Admin) -> Outcome {
+    let [early, late] = [lab.admin(), lab.admin()];
+    for (round, pending) in (0..).zip(Pending::ALL) {
+        // These queries tell the clients which server leads.
+        for admin in [early, late] {
+            lab.query(admin, None).await?;
+        }
+        let mut acks = LateAcks::hold(lab, &lab.masters(), pending).await?;
+        let early_call = match pending {
+            Pending::Read => Some(start(lab, early, QUERY)),
+            Pending::Write => Some(start(lab, early, join(200))),
+            Pending::Heartbeat | Pending::Noop { .. } => None,
+        };
+        if early_call.is_some() {
+            acks.admit(early.id).await;
+        }
+        acks.depose(checker.id).await?;
+        lab.change(checker, join(201 + round)).await?;
+        let query = start(lab, late, QUERY);
+        acks.admit(late.id).await;
+        acks.deliver().await;
+        if let Some(call) = early_call {
+            call.await;
+        }
+        query.await;
+        check_replies(lab, checker, &pending.story()).await?;
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 use super::random_faults::start_groups;
 use crate::suites::sessions::Store;
 use crate::suites::sessions::crashes::crash_while_saving;
+use crate::suites::sessions::late_acks::get_before_late_acks;
 use crate::suites::sessions::lost_entries::replace_entries;
 use crate::suites::sessions::repeats::{Repeaters, repeat_last_entry};
 use crate::suites::sessions::target::{Source, Target};
@@ -57,7 +58,9 @@ pub(super) async fn repeated_requests_4x(lab: ShardLab) -> Outcome {
 
 pub(super) async fn lost_entries_4x(lab: ShardLab) -> Outcome {
     start_groups(&lab, &[HOME], 1).await?;
-    replace_entries(&store(&lab, &[HOME])).await
+    let store = store(&lab, &[HOME]);
+    replace_entries(&store).await?;
+    get_before_late_acks(&store).await
 }
 
 pub(super) async fn snapshot_crashes_4x(lab: ShardLab) -> Outcome {

@@ -132,6 +132,14 @@ impl<C: Testbed> Target<C> {
         )
     }
 
+    /// Restarts a leader. Returns the next one before any follower can have replied to it.
+    pub(crate) async fn restart_and_elect(self) -> Outcome<Self> {
+        let (lab, servers) = (&self.lab, [&self.others[..], &[self.id]].concat());
+        lab.world(|world| world.restart(self.id)).expect("its disk isn't lost");
+        lab.poll(4, 5_000, || leader_of(lab, &servers).is_some()).await;
+        Self::leader(lab, &servers).await
+    }
+
     /// Makes these nodes, which are about to send a request, try this server before they reach
     /// another. All that they send to it stays in the network until [`release`](Self::release).
     pub(crate) async fn hold(&self, senders: &[NodeId]) {
