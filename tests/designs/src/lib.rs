@@ -2,6 +2,7 @@
 //! must pass as it is, and fail with a harmful [`Mistake`].
 
 pub mod harmless;
+mod joined_reads;
 pub mod lab3;
 pub mod lab3_single;
 pub mod lab4a;

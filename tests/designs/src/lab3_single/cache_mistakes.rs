@@ -1,5 +1,6 @@
 //! Mistakes of the variant that caches replies.
 
+use crate::joined_reads::{GET_JOINS_ANY_ENTRY, GET_JOINS_GET, GET_JOINS_NOOP, GET_JOINS_WRITE};
 use crate::lab3::mistakes::SNAPSHOT_CONFIRMS_WAITERS;
 use crate::mistake::Mistake;
 
@@ -12,6 +13,10 @@ pub const ALL: &[Mistake] = &[
     REPLIES_BEFORE_COMMIT,
     LEADER_READS_ALONE,
     FOLLOWERS_READ,
+    GET_JOINS_ANY_ENTRY,
+    GET_JOINS_GET,
+    GET_JOINS_WRITE,
+    GET_JOINS_NOOP,
     REPEATS,
     REPEAT_GETS_NOTHING,
     PANICS_AT_REPEAT,

@@ -11,6 +11,7 @@ use super::mistakes::{
 use super::store::Store;
 use super::{Action, Cx, Message, Reply, Request, RequestId, Variant};
 use crate::harmless::{HIDES_RAFT, SNAPSHOT_INDEX_TOO_LOW};
+use crate::joined_reads::{EntryKind, JoinedReads};
 use crate::lab3::mistakes::SNAPSHOT_CONFIRMS_WAITERS;
 use lab::kvraft::kv::Op;
 use lab::kvraft::rsm::Config;
@@ -87,6 +88,8 @@ pub(super) struct Server {
     lease_end: Option<Instant>,
     /// The requests that this server has proposed and not applied. Only [`PROPOSES_ONCE`] fills it.
     proposed: BTreeSet<RequestId>,
+    /// The gets that have joined entries, with their keys.
+    joined: JoinedReads<(Route, RequestId, String)>,
 }
 
 impl Server {
@@ -104,6 +107,7 @@ impl Server {
             led: None,
             lease_end: None,
             proposed: BTreeSet::new(),
+            joined: JoinedReads::new(),
         };
         server.advance(cx);
         server.is_booting = false;
@@ -111,7 +115,15 @@ impl Server {
     }
 
     fn propose(&mut self, cx: &mut Cx<'_>, command: &Command) -> Result<LogId, NotLeader> {
-        cx.within(Message::Raft, |cx| self.raft.propose(cx, &labgob::encode(command)))
+        let entry =
+            cx.within(Message::Raft, |cx| self.raft.propose(cx, &labgob::encode(command)))?;
+        let kind = match command {
+            Command::Noop => EntryKind::Noop,
+            Command::Client(Request { action: Action::Execute(op), .. }) => EntryKind::of(op),
+            Command::Client(_) => EntryKind::Write,
+        };
+        self.joined.joinable = kind.is_joined_by_gets().then_some(entry);
+        Ok(entry)
     }
 
     fn on_request(&mut self, cx: &mut Cx<'_>, route: Route, mut request: Request) {
@@ -122,6 +134,11 @@ impl Server {
         }
         if let Some(reply) = self.reply_without_log(cx.now, &request) {
             return route.send(cx, request.id, reply);
+        }
+        if let Action::Execute(Op::Get { key }) = &request.action
+            && let Some(entry) = self.joined.pending_entry(&self.raft.status())
+        {
+            return self.joined.join(entry, (route, request.id, key.clone()));
         }
         match self.propose(cx, &Command::Client(request.clone())) {
             Ok(entry) => {
@@ -180,6 +197,9 @@ impl Server {
                     let command = labgob::decode(command).expect("the log has only commands");
                     let before = self.needs_snapshot(cx).then(|| self.store.clone());
                     self.apply(cx, entry.index, command);
+                    for (route, id, key) in self.joined.take_ready(entry) {
+                        route.send(cx, id, Reply::Done(self.store.get(&key)));
+                    }
                     if let Some(before) = before {
                         self.snapshot(cx, entry.index, &before);
                     }

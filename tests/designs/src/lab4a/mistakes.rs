@@ -17,6 +17,8 @@ pub const ALL: &[Mistake] = &[
     MASTER_NEVER_UNCHANGED,
     MASTER_MATCHES_NUMBERS,
     MASTER_MATCHES_CLERKS,
+    MASTER_QUERY_JOINS_QUERY,
+    MASTER_QUERY_JOINS_CHANGE,
 ];
 
 pub(super) const MASTER_REPEATS: Mistake = Mistake {
@@ -93,5 +95,17 @@ pub(super) const MASTER_MATCHES_NUMBERS: Mistake = Mistake {
 pub(super) const MASTER_MATCHES_CLERKS: Mistake = Mistake {
     name: "master_matches_clerks",
     about: "replies to a waiting clerk if the entry has its ID",
+    source: "docs/labs/lab4a.md",
+};
+
+pub(super) const MASTER_QUERY_JOINS_QUERY: Mistake = Mistake {
+    name: "master_query_joins_query",
+    about: "lets a query wait for the uncommitted entry of an earlier query, instead of its own",
+    source: "docs/labs/lab4a.md",
+};
+
+pub(super) const MASTER_QUERY_JOINS_CHANGE: Mistake = Mistake {
+    name: "master_query_joins_change",
+    about: "lets a query wait for the uncommitted entry of an earlier change, instead of its own",
     source: "docs/labs/lab4a.md",
 };

@@ -1,16 +1,17 @@
 //! A server of the master.
 
 use super::mistakes::{
-    MASTER_MATCHES_CLERKS, MASTER_MATCHES_NUMBERS, MASTER_READS_WITHOUT_LOG, MASTER_REPEATS,
-    MASTER_REPLIES_BY_INDEX,
+    MASTER_MATCHES_CLERKS, MASTER_MATCHES_NUMBERS, MASTER_QUERY_JOINS_CHANGE,
+    MASTER_QUERY_JOINS_QUERY, MASTER_READS_WITHOUT_LOG, MASTER_REPEATS, MASTER_REPLIES_BY_INDEX,
 };
 use super::state::State;
 use super::{Cx, Message, RequestId};
+use crate::joined_reads::JoinedReads;
 use crate::lab4b::push_mistakes::MASTER_TRUSTS_INDEX;
 use lab::kvraft::rsm::Config;
 use lab::labrpc::{Instant, NodeId, Process};
 use lab::raft::{Applied, Consensus, Index, LogId, Raft, Term};
-use lab::shardmaster::Op;
+use lab::shardmaster::{ConfigNum, Op};
 use lab::{LabServer, RecordingRaft, labgob};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ pub(crate) struct Server {
     /// The last term that this server has led.
     led: Option<Term>,
     waiting: BTreeMap<Index, (NodeId, RequestId, Op)>,
+    joined: JoinedReads<(NodeId, RequestId, Option<ConfigNum>)>,
 }
 
 impl Server {
@@ -41,13 +43,22 @@ impl Server {
             applied: LogId::BEFORE_FIRST,
             led: None,
             waiting: BTreeMap::new(),
+            joined: JoinedReads::new(),
         };
         server.advance(cx);
         server
     }
 
     fn propose(&mut self, cx: &mut Cx<'_>, command: &Command) -> Option<LogId> {
-        cx.within(Message::Raft, |cx| self.raft.propose(cx, &labgob::encode(command))).ok()
+        let entry =
+            cx.within(Message::Raft, |cx| self.raft.propose(cx, &labgob::encode(command))).ok()?;
+        let is_joinable = match command {
+            Command::Noop => false,
+            Command::Client(_, Op::Query { .. }) => MASTER_QUERY_JOINS_QUERY.is_active(),
+            Command::Client(..) => MASTER_QUERY_JOINS_CHANGE.is_active(),
+        };
+        self.joined.joinable = is_joinable.then_some(entry);
+        Some(entry)
     }
 
     fn on_request(&mut self, cx: &mut Cx<'_>, clerk: NodeId, id: RequestId, op: Op) {
@@ -57,6 +68,10 @@ impl Server {
             && let Op::Query { num } = op
         {
             cx.send(clerk, Message::Done(id, self.state.query(num)));
+        } else if let Op::Query { num } = op
+            && let Some(entry) = self.joined.pending_entry(&self.raft.status())
+        {
+            self.joined.join(entry, (clerk, id, num));
         } else if MASTER_REPEATS.is_active()
             && let Some(reply) = self.state.reply_to_repeat(id)
         {
@@ -91,6 +106,9 @@ impl Server {
             if is_same(awaited, id) || trusts_index || (MASTER_TRUSTS_INDEX.is_active() && fits) {
                 cx.send(clerk, Message::Done(awaited, reply));
             }
+        }
+        for (clerk, id, num) in self.joined.take_ready(self.applied) {
+            cx.send(clerk, Message::Done(id, self.state.query(num)));
         }
     }
 }

@@ -6,15 +6,17 @@ use super::mistakes::{
     MISSING_KEY_WITHOUT_LOG, NO_NOOP, READ_WITHOUT_LOG, REPLIES_BY_INDEX,
 };
 use super::push_mistakes::{
-    MATCHES_CLERKS, MATCHES_NUMBERS, MATCHES_OPERATIONS, SNAPSHOT_CONFIRMS_WAITERS,
+    GET_JOINS_HEARTBEAT, MATCHES_CLERKS, MATCHES_NUMBERS, MATCHES_OPERATIONS,
+    SNAPSHOT_CONFIRMS_WAITERS,
 };
 use super::state::{Command, Data, Move, State, Status};
 use super::{Cx, Message, Reply};
 use crate::harmless::{HIDES_RAFT, WAITS_LONG};
+use crate::joined_reads::{EntryKind, JoinedReads};
 use crate::lab4a::{RequestId, retry::Retry};
 use lab::kvraft::kv::Op;
 use lab::kvraft::rsm::Config;
-use lab::labrpc::{Instant, NodeId, Process};
+use lab::labrpc::{Instant, Kind, NodeId, Process, Wire};
 use lab::raft::{Applied, Consensus, Index, LogId, Raft, Term};
 use lab::shardmaster::ConfigNum;
 use lab::{GroupInfo, GroupStatus, LabServer, RecordingRaft, labgob};
@@ -69,6 +71,7 @@ pub(super) struct Group {
     snapshot: LogId,
     leader: Option<Leader>,
     waiting: BTreeMap<Index, Waiter>,
+    joined: JoinedReads<(NodeId, RequestId, Op)>,
     /// The servers of new owners that wait for a deletion.
     deletions: BTreeMap<Move, NodeId>,
 }
@@ -92,6 +95,7 @@ impl Group {
             snapshot: LogId::BEFORE_FIRST,
             leader: None,
             waiting: BTreeMap::new(),
+            joined: JoinedReads::new(),
             deletions: BTreeMap::new(),
         };
         server.advance(cx);
@@ -104,7 +108,15 @@ impl Group {
         if !matches!(command, Command::Client(..)) && !self.state.accepts(command) {
             return None;
         }
-        cx.within(Message::Raft, |cx| self.raft.propose(cx, &labgob::encode(command))).ok()
+        let entry =
+            cx.within(Message::Raft, |cx| self.raft.propose(cx, &labgob::encode(command))).ok()?;
+        let kind = match command {
+            Command::Noop => EntryKind::Noop,
+            Command::Client(_, op) => EntryKind::of(op),
+            _ => EntryKind::Write,
+        };
+        self.joined.joinable = kind.is_joined_by_gets().then_some(entry);
+        Some(entry)
     }
 
     fn on_request(&mut self, cx: &mut Cx<'_>, clerk: NodeId, id: RequestId, op: Op) {
@@ -117,7 +129,15 @@ impl Group {
         let is_ready = self.applied.term == self.raft.status().term;
         let skips_log = READ_WITHOUT_LOG.is_active()
             || MISSING_KEY_WITHOUT_LOG.is_active() && self.state.get(op.key()).is_empty();
+        if let Op::Get { .. } = op
+            && let Some(entry) = self.joined.pending_entry(&self.raft.status())
+        {
+            return self.joined.join(entry, (clerk, id, op));
+        }
         let op = match op {
+            Op::Get { .. } if GET_JOINS_HEARTBEAT.is_active() && is_ready => {
+                return self.joined.join(self.applied, (clerk, id, op));
+            }
             Op::Get { key } if skips_log && is_ready => {
                 return cx.send(clerk, Message::Reply(id, Reply::Done(self.state.get(&key))));
             }
@@ -128,6 +148,12 @@ impl Group {
         };
         if let Some(LogId { term, index }) = self.propose(cx, &Command::Client(id, op.clone())) {
             self.waiting.insert(index, Waiter { clerk, id, op, term });
+        }
+    }
+
+    fn answer_joined_gets(&mut self, cx: &mut Cx<'_>) {
+        for (clerk, id, op) in self.joined.take_ready(self.applied) {
+            cx.send(clerk, Message::Reply(id, self.state.apply(Command::Client(id, op))));
         }
     }
 
@@ -210,6 +236,7 @@ impl Group {
                     if let Some(waiter) = waiter {
                         cx.send(waiter.clerk, Message::Reply(waiter.id, reply));
                     }
+                    self.answer_joined_gets(cx);
                 }
                 Applied::Snapshot { last, state } => {
                     let state = labgob::decode(state).expect("a snapshot is a state");
@@ -332,7 +359,12 @@ impl Process for Group {
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
             Message::Raft(message) => {
+                let is_reply = message.kind() == Kind::Reply;
                 cx.within(Message::Raft, |cx| self.raft.on_message(cx, from, message));
+                // In a group of three, one follower and the leader are a majority.
+                if GET_JOINS_HEARTBEAT.is_active() && is_reply && self.is_leader() {
+                    self.answer_joined_gets(cx);
+                }
             }
             Message::Master(_) => {
                 self.master.on_message(cx, from, message);

@@ -1,6 +1,7 @@
 //! Mistakes of the variant that pushes shards, and of its master.
 
 use super::mistakes::INSTALL_OLD_CONFIG;
+use crate::joined_reads::{GET_JOINS_ANY_ENTRY, GET_JOINS_GET, GET_JOINS_NOOP, GET_JOINS_WRITE};
 use crate::lab4a::mistakes::MASTER_SKIPS_ONLY_LAST;
 use crate::mistake::Mistake;
 
@@ -10,6 +11,11 @@ pub const ALL: &[Mistake] = &[
     MATCHES_NUMBERS,
     MATCHES_OPERATIONS,
     SNAPSHOT_CONFIRMS_WAITERS,
+    GET_JOINS_ANY_ENTRY,
+    GET_JOINS_GET,
+    GET_JOINS_WRITE,
+    GET_JOINS_NOOP,
+    GET_JOINS_HEARTBEAT,
     REMEMBERS_REFUSALS,
     SHARD_OVERWRITES_SESSIONS,
     PARKS_NO_SESSIONS,
@@ -48,6 +54,12 @@ pub(super) const SNAPSHOT_CONFIRMS_WAITERS: Mistake = Mistake {
     name: "snapshot_confirms_waiters",
     about: "confirms the requests whose index a received snapshot covers",
     source: "docs/labs/lab4b.md",
+};
+
+pub(super) const GET_JOINS_HEARTBEAT: Mistake = Mistake {
+    name: "get_joins_heartbeat",
+    about: "answers a get at a follower's next reply, which may be to a heartbeat before the get",
+    source: "docs/labs/lab3.md",
 };
 
 pub(super) const REMEMBERS_REFUSALS: Mistake = Mistake {

@@ -32,6 +32,8 @@ const FOUND: &[Row] = &[
     ("lab3_cache", "kv_leader_reads_alone", "crash_points_3x", LINEARIZABILITY),
     ("lab3_cache", "kv_followers_read", "basic_3a", LINEARIZABILITY),
     ("lab3_cache", "kv_followers_read", "paused_leader_3x", LINEARIZABILITY),
+    ("lab3_cache", "get_joins_any_entry", "late_replies_3x", LINEARIZABILITY),
+    ("lab3_cache", "get_joins_get", "late_replies_3x", LINEARIZABILITY),
     ("lab3_cache", "kv_repeats", "persist_one_client_3a", LINEARIZABILITY),
     ("lab3_cache", "kv_repeats", "late_messages_3x", LINEARIZABILITY),
     ("lab3", "kv_skips_only_last_number", "late_request_3x", LINEARIZABILITY),
@@ -85,11 +87,20 @@ const COSTS_ALL_POINTS: &[Row] = &[
     ("lab3_cache", "kv_snapshot_confirms_waiters", "lost_entries_3x", "lost entry"),
     ("lab3_cache", "kv_boots_empty", "snapshot_crashes_3x", "get"),
     ("lab3_cache", "kv_ignores_install", "snapshot_crashes_3x", "get"),
+    ("lab3_cache", "get_joins_write", "late_replies_3x", "get"),
+    ("lab3_cache", "get_joins_noop", "late_replies_3x", "get"),
+    ("lab4a", "master_query_joins_query", "deposed_leader_4ax", LINEARIZABILITY),
+    ("lab4a", "master_query_joins_change", "deposed_leader_4ax", LINEARIZABILITY),
     ("lab4b", "replies_by_index", "lost_entries_4x", "lost entry"),
     ("lab4b_push", "matches_clerks", "lost_entries_4x", "lost entry"),
     ("lab4b_push", "matches_numbers", "lost_entries_4x", "lost entry"),
     ("lab4b_push", "matches_operations", "lost_entries_4x", "lost entry"),
     ("lab4b_push", "snapshot_confirms_waiters", "lost_entries_4x", "lost entry"),
+    ("lab4b_push", "get_joins_any_entry", "lost_entries_4x", "get"),
+    ("lab4b_push", "get_joins_get", "lost_entries_4x", "get"),
+    ("lab4b_push", "get_joins_write", "lost_entries_4x", "get"),
+    ("lab4b_push", "get_joins_noop", "lost_entries_4x", "get"),
+    ("lab4b_push", "get_joins_heartbeat", "lost_entries_4x", "get"),
     ("lab4b", "skips_only_last", "repeated_requests_4x", "exactly once"),
     ("lab4b_push", "keeps_own_table", "repeated_requests_4x", "exactly once"),
     ("lab4b_push", "keeps_older_sessions", "repeated_requests_4x", "exactly once"),
@@ -214,7 +225,8 @@ fn a_timer_may_catch_up_after_a_jump_of_the_clock() {
 
 #[test]
 fn clerks_may_wait_long() {
-    let scenarios = ["repeated_requests_3x", "lost_entries_3x", "snapshot_crashes_3x"];
+    let scenarios =
+        ["late_replies_3x", "repeated_requests_3x", "lost_entries_3x", "snapshot_crashes_3x"];
     passes("lab3_cache", Some(&WAITS_LONG), &scenarios, 0..2);
 }
 
