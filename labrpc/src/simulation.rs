@@ -47,6 +47,9 @@
 //! that step are late or lost. Or one node restarts again and again, and each time gets messages
 //! that were meant for its last life.
 //!
+//! If a [`sometimes`](Simulation::sometimes) is rare, every second run from the 257th on repeats
+//! one that has reached it, and then has other faults.
+//!
 //! # Cases
 //!
 //! A case is a seed and a list of deviations, such as `seed 7, lose n0-n1#2, crash n1#5 20ms`.
@@ -112,6 +115,7 @@ mod report;
 mod run;
 mod scope;
 mod search;
+mod sequels;
 mod shrink;
 mod story;
 mod strategy;
@@ -267,7 +271,7 @@ impl<'a, P: Process> Simulation<'a, P> {
     }
 
     /// Demands that a property holds after some step of some run. Use it for the situations that
-    /// the test is meant to reach.
+    /// the test is meant to reach. Random runs go on from the rare ones in many ways.
     pub fn sometimes<V: Verdict>(
         mut self,
         name: &str,

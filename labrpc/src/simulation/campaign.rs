@@ -7,9 +7,10 @@ use super::offer::Census;
 use super::outcome::{Broken, Outcome, Violation};
 use super::report::{Coverage, Failure, Report};
 use super::run::Detail;
+use super::sequels::Sequels;
 use super::story::Story;
 use super::{Simulation, Strategy, command};
-use crate::Process;
+use crate::{Process, Rng};
 use std::io::{IsTerminal, stderr};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -19,8 +20,9 @@ use std::time::Duration;
 /// How many runs the threads get at a time.
 pub(super) const BATCH: usize = 1_024;
 
-/// To check determinism, this many first runs are made twice, and later one run in this many.
-const REPEATED: u64 = 32;
+/// To check determinism, this many first runs are made twice, and later one run in this many. It
+/// is odd, so that both kinds of random runs are among them.
+const REPEATED: u64 = 31;
 
 /// A terminal shows the progress after this many events.
 const LONG: u64 = 2_000_000;
@@ -112,15 +114,32 @@ impl<'t, 'a, P: Process> Campaign<'t, 'a, P> {
         self.min_runs = command::requested_runs().max(1);
         seeds.end = seeds.end.max(seeds.start.saturating_add(self.min_runs));
         let (test, census) = (self.test, self.test.census());
-        for first in seeds.clone().step_by(BATCH) {
-            let count = (seeds.end - first).min(BATCH as u64) as usize;
+        let mut sequels = Sequels::new(test.sometimes.len());
+        // Counted runs must not depend on each other.
+        let has_sequels = !test.sometimes.is_empty() && !matches!(self.stop, Stop::Never);
+        let batch = if has_sequels { BATCH / 4 } else { BATCH };
+        for first in seeds.clone().step_by(batch) {
+            let count = (seeds.end - first).min(batch as u64) as usize;
             let run = |at| {
-                let seed = first + at as u64;
-                let dice = Dice::new(&test.scope, seed, 0, &census);
-                test.outcome(Chooser::random(&test.scope, seed, dice))
+                let (scope, seed) = (&test.scope, first + at as u64);
+                let mut rng = Rng::new(seed);
+                if at % 2 == 1
+                    && let Some((case, time)) = sequels.draw(&mut rng)
+                {
+                    let rules = if rng.chance(1, 2) { case.seed } else { seed };
+                    let dice = Dice::new(scope, rules, seed, &census);
+                    return test.outcome(Chooser::continuing(scope, case, *time, dice));
+                }
+                test.outcome(Chooser::random(scope, seed, Dice::new(scope, seed, 0, &census)))
             };
-            if self.run_batch(count, &run)?.len() < count {
+            let outcomes = self.run_batch(count, &run)?;
+            if outcomes.len() < count {
                 break;
+            }
+            if has_sequels {
+                for outcome in outcomes.iter().step_by(2) {
+                    sequels.add(outcome);
+                }
             }
         }
         let seeds = seeds.start..seeds.start + self.report.runs();

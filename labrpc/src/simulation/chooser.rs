@@ -4,13 +4,15 @@ use super::case::{Action, Case, Choice, Direction, Nodes, Point};
 use super::dice::{Dice, Tear};
 use super::offer::{Census, Offer};
 use super::scope::{Deviation, Kinds, Scope};
-use crate::NodeId;
+use crate::{NodeId, SimTime};
 use std::time::Duration;
 
 pub(super) struct Chooser<'a> {
     scope: &'a Scope,
     allowed: Kinds,
     source: Source<'a>,
+    /// The dice that replace the script after this time.
+    sequel: Option<(SimTime, Box<Dice<'a>>)>,
     /// The run so far.
     pub case: Case,
     /// At how many points a deviation was possible.
@@ -48,6 +50,12 @@ impl<'a> Chooser<'a> {
         Self::new(scope, seed, Source::Random(Box::new(dice)))
     }
 
+    /// Follows a case up to a time, and then draws other choices.
+    #[inline]
+    pub(crate) fn continuing(scope: &'a Scope, case: &Case, at: SimTime, dice: Dice<'a>) -> Self {
+        Self { sequel: Some((at, Box::new(dice))), ..Self::scripted(scope, case) }
+    }
+
     /// Makes no choices, and fills a census.
     #[inline]
     pub(crate) fn counting(scope: &'a Scope, census: &'a mut Census) -> Self {
@@ -58,7 +66,15 @@ impl<'a> Chooser<'a> {
     fn new(scope: &'a Scope, seed: u64, source: Source<'a>) -> Self {
         let mut case = Case::without_faults(seed);
         case.choices.reserve(16);
-        Self { scope, allowed: scope.kinds(), source, case, points: 0, branches: None }
+        Self {
+            scope,
+            allowed: scope.kinds(),
+            source,
+            sequel: None,
+            case,
+            points: 0,
+            branches: None,
+        }
     }
 
     #[inline]
@@ -66,6 +82,9 @@ impl<'a> Chooser<'a> {
         offer.kinds = offer.kinds.and(self.allowed);
         if offer.kinds.is_empty() {
             return None;
+        }
+        if let Some((_, dice)) = self.sequel.take_if(|it| offer.at > it.0) {
+            self.source = Source::Random(dice);
         }
         let may_branch = !offer.is_copy && !offer.must_take_over;
         self.points += u64::from(may_branch);

@@ -2,6 +2,7 @@
 
 use super::case::Case;
 use super::story::Effects;
+use crate::time::SimTime;
 
 /// The way in which a run has failed. Shrinking keeps it.
 #[derive(Clone, PartialEq, Eq)]
@@ -40,12 +41,19 @@ impl Violation {
         Self { broken: Broken::Determinism, reason: String::new() };
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct Reached {
+    pub at: SimTime,
+    /// Whether a quarter of the time for deviations was still left.
+    pub is_early: bool,
+}
+
 pub(super) struct Outcome {
     /// Has the deviations that have really happened.
     pub case: Case,
     pub violation: Option<Violation>,
-    /// Whether each `sometimes` has held.
-    pub reached: Vec<bool>,
+    /// When each `sometimes` has first held.
+    pub reached: Vec<Option<Reached>>,
     pub fingerprint: u64,
     pub events: u64,
     pub delivered: u64,

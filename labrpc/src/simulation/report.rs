@@ -98,8 +98,8 @@ impl Report {
         for choice in &outcome.case.choices {
             self.deviations[choice.action.kind() as usize] += 1;
         }
-        for (tally, is_reached) in self.reached.iter_mut().zip(&outcome.reached) {
-            if *is_reached {
+        for (tally, reached) in self.reached.iter_mut().zip(&outcome.reached) {
+            if reached.is_some() {
                 tally.add(&outcome.case);
             }
         }

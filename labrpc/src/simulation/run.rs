@@ -9,7 +9,7 @@ use super::case::Case;
 use super::chooser::Chooser;
 use super::dice::Tear;
 use super::offer::Class;
-use super::outcome::{Broken, Outcome, Violation};
+use super::outcome::{Broken, Outcome, Reached, Violation};
 use super::property::{Monitor, Property};
 use super::story::Effects;
 use super::watchdog::Watch;
@@ -91,7 +91,7 @@ struct NodeState {
 
 /// What is left of a run even after a panic.
 struct Seen {
-    reached: Vec<bool>,
+    reached: Vec<Option<Reached>>,
     effects: Option<Box<Effects>>,
 }
 
@@ -133,7 +133,7 @@ impl<P: Process> Simulation<'_, P> {
             world.remember_writes();
         }
         let watch = self.watchdog.watch(&chooser.case);
-        let mut seen = Seen { reached: vec![false; self.sometimes.len()], effects: None };
+        let mut seen = Seen { reached: vec![None; self.sometimes.len()], effects: None };
         let mut violation = None;
         let result = panics::catch(detail != Detail::TraceAndPanic, &mut || {
             (self.setup)(&mut world);
@@ -279,8 +279,13 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
     }
 
     fn check(&mut self) -> Result<(), Violation> {
-        for (monitor, is_reached) in self.sometimes.iter_mut().zip(&mut self.seen.reached) {
-            *is_reached = *is_reached || monitor(self.world).is_ok();
+        for (monitor, reached) in self.sometimes.iter_mut().zip(&mut self.seen.reached) {
+            if reached.is_none() && monitor(self.world).is_ok() {
+                let Range { start, end } = self.test.scope.during;
+                let at = self.world.now();
+                let is_early = at + end.saturating_sub(start) / 4 < self.during.end;
+                *reached = Some(Reached { at, is_early });
+            }
         }
         for (monitor, property) in self.always.iter_mut().zip(&self.test.always) {
             if let Err(reason) = monitor(self.world) {

@@ -1,6 +1,7 @@
 //! Faults at restarts, nodes that recover, and lost disks.
 
 use crate::{A, B, ms};
+use labrpc::simulation::Report;
 use labrpc::{
     Context, Deviation, Instant, Network, NodeId, Persister, Process, Simulation, Wire, World,
 };
@@ -210,4 +211,18 @@ fn each_counted_failure_is_a_seed_that_fails_by_itself() {
     assert!(report.to_string().starts_with(&format!("{} of 20 runs", report.failed_runs())));
     let failure = test(0..1).replay_exactly(&report.example("A is up").unwrap()).run().unwrap_err();
     assert_eq!(failure.property, "A is up");
+}
+
+#[test]
+fn runs_go_on_from_a_rare_situation_whatever_the_number_of_threads() {
+    let is_rare = |world: &World<Node>| world.life(A) == 1 && world.is_paused(B);
+    let test = || simulation().during(ms(0)..ms(60)).seeds(0..768).sometimes("rare", is_rare);
+    let runs_with_it = |report: &Report| {
+        let text = report.to_string();
+        let (_, count) = text.split_once("\"rare\": in ").unwrap();
+        count.split_once(' ').unwrap().0.parse::<u64>().unwrap()
+    };
+    let (alone, continued) = (test().count_failures(), test().jobs(1).check());
+    assert!(runs_with_it(&continued) > runs_with_it(&alone) + 200, "{alone}\n{continued}");
+    assert_eq!(test().jobs(3).check().fingerprint(), continued.fingerprint());
 }

@@ -133,13 +133,15 @@ prop_compose! {
 }
 
 support::properties! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
+    #![proptest_config(ProptestConfig::with_cases(12))]
 
-    /// A simulation repeats its first 32 runs from their cases.
+    /// A simulation repeats its first runs from their cases.
     #[test]
     fn each_run_replays_and_each_allowed_kind_occurs(settings in any_settings()) {
-        let seeds = settings.first_seed..settings.first_seed + 150;
-        let report = settings.simulation().seeds(seeds).jobs(1).run().unwrap().to_string();
+        let seeds = settings.first_seed..settings.first_seed + 320;
+        let is_rare = |world: &World<Node>| world.seed().is_multiple_of(4) && world.totals().steps > 20;
+        let test = settings.simulation().sometimes("runs go on from here", is_rare);
+        let report = test.seeds(seeds).jobs(1).run().unwrap().to_string();
         for &kind in Deviation::ALL {
             let occurs = !report.contains(&format!(" 0 {kind:?}"));
             prop_assert_eq!(occurs, settings.allows(kind), "{:?} in {}", kind, report);
