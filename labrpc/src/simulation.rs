@@ -94,8 +94,8 @@
 //! - A crash during a [slow sync](World::set_sync_time) keeps a random prefix of the unsynced
 //!   writes. The search tries each prefix only for the writes of the latest step.
 //! - Disks are never full, and are lost only [on request](Simulation::max_lost_disks). What the
-//!   setup sets, such as a [drift](World::set_drift) or a lossy [network](World::set_network), stays
-//!   for the whole run. The documentation of `runtime` lists what else differs on real nodes.
+//!   setup sets, such as a [drift](World::set_drift) or a lossy [network](World::set_network),
+//!   stays for the whole run. The documentation of `runtime` lists what else differs on real nodes.
 //! - With more than 64 nodes, faults that name other nodes treat every 64th node alike.
 //! - A run fails after a million events. A step that never returns hangs the test, which prints
 //!   the case after ten seconds.

@@ -34,8 +34,8 @@ impl<'a, P: Process> Simulation<'a, P> {
     /// [`seeds`](Self::seeds), random runs go on until then. Shrinking a failure takes extra time.
     ///
     /// The number of runs then depends on the machine, but each run and each case still repeats.
-    /// `LAB_SEEDS` gets its runs in any case. A search tries losses first and crashes later, so give
-    /// it a `max_runs` that fits the time if you want an even sample.
+    /// `LAB_SEEDS` gets its runs in any case. A search tries losses first and crashes later, so
+    /// give it a `max_runs` that fits the time if you want an even sample.
     pub fn time_limit(mut self, time: Duration) -> Self {
         self.time_limit = Some(time);
         self

@@ -128,7 +128,10 @@ prop_compose! {
         start_millis in 0..30u64,
         first_seed in 0..1_000_000u64,
     ) -> Settings {
-        Settings { network, is_ordered, sync_millis, kinds, max_faulty, max_lost_disks, start_millis, first_seed }
+        Settings {
+            network, is_ordered, sync_millis, kinds, max_faulty, max_lost_disks, start_millis,
+            first_seed,
+        }
     }
 }
 
@@ -139,7 +142,8 @@ support::properties! {
     #[test]
     fn each_run_replays_and_each_allowed_kind_occurs(settings in any_settings()) {
         let seeds = settings.first_seed..settings.first_seed + 320;
-        let is_rare = |world: &World<Node>| world.seed().is_multiple_of(4) && world.totals().steps > 20;
+        let is_rare =
+            |world: &World<Node>| world.seed().is_multiple_of(4) && world.totals().steps > 20;
         let test = settings.simulation().sometimes("runs go on from here", is_rare);
         let report = test.seeds(seeds).jobs(1).run().unwrap().to_string();
         for &kind in Deviation::ALL {
