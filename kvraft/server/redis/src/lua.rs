@@ -2,6 +2,17 @@
 //!
 //! The interpreter is Lua 5.1. Its hook can't interrupt a function that is written in C. So the
 //! library functions that could run for long are replaced by Rust functions that count their work.
+//!
+//! `docs/use/TYPES.md` has the main differences from Redis. These are the rare ones:
+//!
+//! - `xpcall` runs its handler after unwinding the stack.
+//! - `pairs` finds nothing in `_G` or in a library's table.
+//! - An error in a callback of `gsub` or `sort` reports the line of the call to `gsub` or `sort`.
+//! - After an error, a `gmatch` iterator raises the same error again.
+//! - Line breaks in error messages become spaces.
+//! - Many long strings that differ in only a few bytes are slow: Redis has patched Lua's hash.
+//! - A transaction prepares a command when it queues it. So `SCRIPT LOAD` caches the script then,
+//!   and scripts and collection commands ignore an earlier `HELLO` in the same transaction.
 
 mod call;
 mod interface;
