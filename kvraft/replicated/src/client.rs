@@ -4,6 +4,19 @@
 //! Both find the leader, and retry a call until it gets a reply or times out. A write takes effect
 //! at most once, and exactly once on success. Clients follow membership changes, and never use a
 //! server of another cluster. Clones share one thread and its connections.
+//!
+//! # Servers and connections
+//!
+//! A client prefers the leader. It turns to another server if that one has no leader, has missed an
+//! election, or hasn't answered a status check for a second. So a slow read can run more than once.
+//! It also resends a call whose connection is silent for a third of the timeout (2 s to 2 min).
+//!
+//! A clerk sends a call to the group of its database or first key, or else to a server that
+//! forwards it. Each group has its own queue, so a group that is down delays no others. Only scans
+//! and reads of several slots of a split database share a queue.
+//!
+//! A clerk has at most 512 connections for calls. A client also stays connected to your addresses,
+//! to 128 further servers, and to the groups that it has called in the last 30 s.
 
 // Each module uses only the modules below it. Those from `caller` on have no clock, thread or
 // socket, so the simulator runs them too.

@@ -63,6 +63,9 @@ use std::time::Duration;
 ///
 /// The closures run on the server's thread, which does nothing else meanwhile. They must be short,
 /// and must not wait.
+///
+/// If the program runs out of file descriptors or threads, the server logs a warning, and snapshots
+/// and new connections wait. Calls go on until the log is too long. A start or a backup fails.
 pub struct Replica<M: Machine> {
     shared: Arc<Shared<M>>,
     thread: Arc<ServerThread>,

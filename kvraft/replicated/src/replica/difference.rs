@@ -11,6 +11,11 @@ use std::{fmt, fs};
 const MARK: &str = "differs";
 
 /// Says that this server and others have computed different things from the same log.
+///
+/// The comparison ignores fields with `#[serde(skip)]`, and the order of maps, sets and lists, even
+/// of a `Vec<u8>` without `serde_bytes`. So that a new version can add fields, it also ignores
+/// empty fields, and replies whose fields differ between versions. States are compared every 10 s
+/// and soon after the last write, but at most every 100 s with 100 MB outside of tables.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 #[non_exhaustive]
 pub struct Difference {

@@ -71,6 +71,7 @@ impl<M: Machine> Replica<M> {
     /// A thread of its own writes the file from a [view](Replica::view), which takes as long as it
     /// needs. The file gets its name when it is complete and on the disk. Of several backups with
     /// one name, the first that is complete succeeds. The backup goes on if its result is dropped.
+    /// A crash can leave a file `NAME.unfinished-NUMBER`, which the next backup to `NAME` deletes.
     pub fn backup(&self, file: impl Into<PathBuf>) -> Pending<u64> {
         let frozen = self.shared.read(ReadKind::Linearizable, |state| {
             let frozen = state.service().freeze().map_err(|why| Error::BadState(why.to_string()));

@@ -1,4 +1,13 @@
-//! Serves the queue over HTTP: `queue ID PEER,PEER,PEER HTTP_PORT`.
+//! Serves the queue over HTTP: `queue ID PEER,PEER,PEER HTTP_PORT`. This starts three servers,
+//! gets a request id from the first, adds a job at the second, and takes the job at the third:
+//!
+//! ```console
+//! cargo build && peers=127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003
+//! for id in 1 2 3; do target/debug/queue $id $peers 800$id & done
+//! id=$(curl -s --retry 5 --retry-connrefused -X POST 127.0.0.1:8001/calls | tr -d '"')
+//! curl --json '{"Push": {"mail": "hello"}}' 127.0.0.1:8002/calls/$id
+//! curl -X POST 127.0.0.1:8003/take
+//! ```
 
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
