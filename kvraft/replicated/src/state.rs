@@ -1,4 +1,4 @@
-//! Encodes, freezes and compares the values of a machine. `docs/internals/LIBRARY.md` has the design.
+//! Encodes, freezes and compares the values of a machine. See `docs/internals/ARCHITECTURE.md`.
 
 pub(crate) mod cbor;
 pub(crate) mod check;

@@ -219,7 +219,8 @@ pub trait Hosted: Clone + Debug {
     }
 
     /// Returns the level of the state, if the service needs to know it. Snapshots are then marked
-    /// with exactly this level, and the server sets it before it loads one.
+    /// with exactly this level, and the server sets it before it loads one. A level that is only
+    /// proposed would be wrong: after a restart, the server would skip the conversion of its state.
     fn state_level(&mut self) -> Option<&mut u16> {
         None
     }

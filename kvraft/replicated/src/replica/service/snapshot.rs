@@ -4,6 +4,9 @@
 //! |---|---|---|
 //! | 1 | [`Start::State`], and the machine | none |
 //! | 2 | [`Start::Refusal`], a [`Format2`], and the root of the machine | the [rows](crate::state::parts) |
+//!
+//! To permit a rollback, a cluster stays at format 1 until its program uses a table, a feed or a
+//! fencing token. The format isn't a level, because a new program can use tables at level 0.
 
 use super::{MachineService, Position};
 use crate::replica::cursors::Cursors;
