@@ -15,8 +15,8 @@ const COMMON: [&str; 12] = [
     "docs/playground.html",
     "docs/pictures/failure.png",
     "docs/pictures/figure-8.png",
-    "docs/pictures/partition.png",
     "docs/labs/.cargo/config.toml",
+    "docs/labs/TESTS.md",
     "docs/labs/lab0.md",
     "tests/handout/templates/master.rs",
 ];
@@ -75,7 +75,7 @@ pub fn skeleton(root: &Path, lab: &str, is_given: impl Fn(&str) -> bool) -> Resu
 
 pub(crate) fn files(root: &Path, course: &Course) -> Result<Files, String> {
     let (mut files, mut table) = (Files::new(), String::new());
-    // Later chapters refer to these for the rules and the clients, and all chapters are without solutions.
+    // Later chapters refer to earlier ones, and all chapters are without solutions.
     let chapters = LABS.map(|(lab, _)| format!("docs/labs/{lab}.md"));
     for path in chapters.iter().map(String::as_str).chain(COMMON).chain(["docs/labs/SUMMARY.md"]) {
         files.insert(path.to_string(), read(root, path)?);

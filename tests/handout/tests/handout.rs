@@ -86,6 +86,15 @@ fn only_given_solutions_are_handed_out() {
     }
 }
 
+/// A link to a page that the hand-out lacks would have become plain text.
+#[test]
+fn a_hand_out_links_to_the_rules_for_all_labs() {
+    let folder = tempfile::tempdir().unwrap();
+    expect(folder.path(), "--labs versions", true, "has the labs versions;");
+    let readme = fs::read_to_string(folder.path().join("README.md")).unwrap();
+    assert!(readme.contains("](docs/labs/TESTS.md#points)"), "{readme}");
+}
+
 #[cfg(unix)]
 #[test]
 fn the_workflow_skips_only_an_unchanged_skeleton() {

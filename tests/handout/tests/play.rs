@@ -271,7 +271,7 @@ fn the_page_survives_the_raft(student: &Student) {
 
 /// Returns the fragment of the page's address at the failure.
 fn a_shortened_failure_leads_to_the_mistake(student: &Student) -> String {
-    let chapter = fs::read_to_string(root().join("docs/labs/lab2.md")).unwrap();
+    let chapter = fs::read_to_string(root().join("docs/labs/TESTS.md")).unwrap();
     let (_, section) = chapter.split_once("\n## Debug step by step\n").unwrap();
     let (_, example) = section.split_once("$ cargo ").unwrap();
     let mut quoted = example.lines().take_while(|it| *it != "```");

@@ -26,6 +26,9 @@
 //! The page needs no other files and no network. It shows all texts of the run as text, never as
 //! HTML. `docs/learn/TRACES.md` explains how to read it.
 //!
+//! With `Trace::last`, the page doesn't show faults that began before the kept part. If a node
+//! takes several steps at the same time, the page names them all as a message's possible sender.
+//!
 //! A [`Page`] can also have a title, names for nodes, a failure, the operations of clients, and the
 //! logs of replicated servers. The example `shared_register` has clients and a failure
 //! (`cargo run -p viewer --example shared_register -- careless`).

@@ -1,4 +1,6 @@
 //! The debugger. A run is a seed and a list of steps, so going back is a replay of fewer steps.
+//! A message to a server that is down is lost, and one that a server sends to itself arrives at
+//! once. The service above Raft takes a snapshot every ten entries, without a step.
 //!
 //! | module | job |
 //! |---|---|
