@@ -1,4 +1,11 @@
-//! Finds the safety properties that a submission has violated.
+//! Finds the safety properties that a submission has violated. These violations can be missed:
+//!
+//! - Another failure comes first. A run ends at its first failure, a scenario when it has no points
+//!   left, and an adversary after five failures of other kinds.
+//! - The check of linearizability takes too long to reach a result.
+//! - A shard of lab 4B is lost, but a disk still depends on its values, as in an old log entry or
+//!   a checksum. The tests then report only a timeout.
+//! - Two replicas have the same bytes in a different order. That is reported as not deterministic.
 
 #[cfg(test)]
 mod tests;

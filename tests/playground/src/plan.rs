@@ -18,7 +18,22 @@ pub(crate) const SERVERS: RangeInclusive<usize> = 3..=7;
 
 /// All that determines a run. Its text has a setting or an action on each line, and times are in milliseconds.
 ///
-/// In a link, `&` ends a line, and `=` or `:` stands for a space. `docs/learn/PLAYGROUND.md` lists all settings and actions.
+/// In a link, `&` ends a line, and `=` or `:` stands for a space.
+///
+/// | line | meaning |
+/// |---|---|
+/// | `situation figure-8` | chooses the cluster and its *story*, a prepared list of actions |
+/// | `story off` | leaves the story out. The default situation, `election`, has none |
+/// | `seed 7`, `servers 3` | `servers` can be 3 to 7, and applies only to `election` |
+/// | `break old-terms` | breaks a rule. `docs/learn/PLAYGROUND.md` lists rules and situations |
+/// | `until 2000` | ends the run. The default is a second after the last action |
+/// | `500 crash n0` | also `restart`, `pause`, `resume`, and `timeout` for the election timer |
+/// | `500 cut n0 n1` | `drop` cuts one direction, `mend` mends both, `500 heal` mends all links |
+/// | `500 put A x 1`, `500 get B x` | client A writes, or B reads. Add `n0` to ask only n0 |
+/// | `500 cancel A` | the client gives up its operation, as it does when it gets a new one |
+/// | `500 join`, `500 move 0 2` | in `shard`, both groups join, or shard 0 moves to group 2 |
+///
+/// Keys and values have at most 12 letters, digits, `-` and `_`.
 ///
 /// ```
 /// let plan: playground::Plan = "

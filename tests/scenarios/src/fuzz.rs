@@ -105,7 +105,7 @@ impl fmt::Display for System {
 /// Everything that a fuzzing run depends on.
 ///
 /// Nodes are numbered in this order: the servers of the cluster (in lab 4, of the shard master),
-/// the servers of each group, and the clients.
+/// the servers of each group, in `moves` the server of the configurations, and the clients.
 ///
 /// For the real server, `clients` is the number of clients of each server, and `operations` that of
 /// all commands. For [`Subject::Groups`], `groups` doesn't count the first group, and `keys` is the

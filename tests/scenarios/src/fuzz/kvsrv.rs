@@ -1,4 +1,8 @@
-//! Fuzzing of the labs in [`kvsrv`].
+//! Fuzzing of the labs in [`kvsrv`]. They aren't designed for every kind of fault:
+//!
+//! - A single server never crashes, because it has no disk. No disk is lost or full.
+//! - Only in `once` does the network duplicate messages.
+//! - In the recovery, no reply is held back for seconds, because clerks ignore such replies.
 
 #[cfg(feature = "moves")]
 mod controllers;

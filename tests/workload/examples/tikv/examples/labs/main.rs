@@ -1,6 +1,9 @@
 //! The program `lab` for TiKV's Raft, with the scenarios of labs 2 and 3.
 //!
 //! Pre-vote is always on. With `PRE_VOTE=config`, it is on only if the scenario asks for it.
+//! `outdated_candidate_2x` then fails: unlike figure 2, this Raft resets its election timer also
+//! for a candidate of a later term that it refuses. So a server with an outdated log and a clock
+//! three times as fast prevents every election. No data is lost.
 
 mod log;
 
