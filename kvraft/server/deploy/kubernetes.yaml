@@ -1,5 +1,5 @@
 # The Helm chart with its default values, as the script `render` prints it. It needs the namespace
-# kvraft, the Secret kvraft, and backups-volume.yaml: see docs/operate/DEPLOY.md.
+# kvraft, the Secret kvraft, and backups-volume.yaml: see docs/operate/CONTAINERS.md.
 # For the memory that a server needs, including for large commands, see docs/operate/CAPACITY.md.
 ---
 # A container reads these options when it starts, so a change restarts no pod.

@@ -165,9 +165,9 @@ def start_haproxy(name, mode, idle, text):
 
 
 def start_servers(has_links):
-    run("bash", "-ec", recipe("docs/operate/SERVER.md", "kvraft certificates"))
+    run("bash", "-ec", recipe("docs/operate/ACCESS.md", "kvraft certificates"))
     for server in CLUSTER + SINGLES:
-        command = shlex.split(recipe("docs/operate/SERVER.md", "--certificates certificates"))
+        command = shlex.split(recipe("docs/operate/ACCESS.md", "--certificates certificates"))
         command += ["--data", f"data-{server}", "--log-limit", "4MB", "--metrics", f"127.0.0.1:{metrics_port(server)}"]
         if server in SINGLES:
             command[command.index("--peers") + 1] = address(server)

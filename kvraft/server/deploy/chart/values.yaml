@@ -1,4 +1,4 @@
-# docs/operate/DEPLOY.md explains this chart.
+# docs/operate/CONTAINERS.md explains this chart.
 
 image:
   # The registry to which you have pushed the image, with its path if it has one.

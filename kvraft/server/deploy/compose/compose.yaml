@@ -1,4 +1,4 @@
-# Three servers with daily backups. docs/operate/DEPLOY.md explains this file.
+# Three servers with daily backups. docs/operate/CONTAINERS.md explains this file.
 #
 #     docker volume create kvraft_backups
 #     docker compose up --detach --wait

@@ -46,9 +46,9 @@ def application(results, options, script):
 
 
 def start_cluster():
-    shell(block("DEPLOY.md", "cd kvraft/server/deploy/compose"))
+    shell(block("CONTAINERS.md", "cd kvraft/server/deploy/compose"))
     os.chdir("kvraft/server/deploy/compose")
-    expect(shell(block("DEPLOY.md", "REDISCLI_AUTH")).split()[0], "OK")
+    expect(shell(block("CONTAINERS.md", "REDISCLI_AUTH")).split()[0], "OK")
     expect(in_container("kvraft-1", "id -u; cat /proc/1/comm"), "10001\nkvraft\n")
     os.environ["REDISCLI_AUTH"] = in_container("kvraft-1", "cat /etc/kvraft/password")
     say("the first start: ok")
@@ -131,7 +131,7 @@ def monitor():
 
     services = json.loads(run("docker", "compose", "--profile=monitoring", "config", "--format=json"))["services"]
     run("podman", "tag", "prometheus", services["prometheus"]["image"])
-    shell(block("DEPLOY.md", "--profile monitoring").strip() + " prometheus")
+    shell(block("CONTAINERS.md", "--profile monitoring").strip() + " prometheus")
     wait_for("Prometheus has all servers", lambda: len(ask("query?query=kvraft_server_id")["result"]) == 3)
     expect([group["name"] for group in ask("rules")["groups"]], ["kvraft"])
     for volume in services["grafana"]["volumes"]:

@@ -95,7 +95,7 @@ def upgrade(*values):
 
 
 def create_namespace():
-    shell(block("DEPLOY.md", "kubectl create namespace"))
+    shell(block("CONTAINERS.md", "kubectl create namespace"))
     run("kubectl", "label", "namespace", "kvraft", "pod-security.kubernetes.io/enforce=restricted")
 
 
@@ -110,7 +110,7 @@ def check_names_in_certificate():
 def use_manifest():
     create_namespace()
     writer = Writer()
-    shell(block("DEPLOY.md", "kubectl create secret"))
+    shell(block("CONTAINERS.md", "kubectl create secret"))
     writer.check("the first start of the manifest", 3)
     check_names_in_certificate()
     run("kubectl", "scale", "statefulset/kvraft", "--replicas=5")
@@ -126,9 +126,9 @@ def use_manifest():
 
 
 def install_and_scale(writer):
-    shell(block("DEPLOY.md", "helm install"))
+    shell(block("CONTAINERS.md", "helm install"))
     writer.check("the first start of the chart", 3)
-    shell(block("DEPLOY.md", "kvraft status --check"))
+    shell(block("CONTAINERS.md", "kvraft status --check"))
     check_names_in_certificate()
     expect(len({pod["spec"]["nodeName"] for pod in server_pods()}), 3)
     budget = f"/apis/policy/v1{NAMESPACE}/poddisruptionbudgets/kvraft"
@@ -159,7 +159,7 @@ def back_up_and_restore(writer):
     upload = {"image": IMAGE, "command": ["sh", "-c", "ls /var/backups/kvraft/*.backup"]}
     upgrade(f"--set-json=backups.upload={json.dumps(upload)}")
     saved = len(writer.answered)
-    os.environ["BACKUP"] = shell(block("DEPLOY.md", "first-backup")).split()[-1]
+    os.environ["BACKUP"] = shell(block("CONTAINERS.md", "first-backup")).split()[-1]
     expect("backup_age_seconds" in connect().info("disk"), True)
     shell(block("CONTAINERS.md", "cat $BACKUP"))
     shell(block("CONTAINERS.md", "kubectl delete statefulset"))
@@ -180,7 +180,7 @@ def monitor():
         definition = {"metadata": {"name": f"{plural}.{group}"}, "spec": spec}
         api("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", "POST", definition)
     run("kubectl", "wait", "crd", "--all", "--for=condition=established")
-    shell(block("DEPLOY.md", "monitoring.enabled"))
+    shell(block("CONTAINERS.md", "monitoring.enabled"))
     rules = api(f"/apis/monitoring.coreos.com/v1{NAMESPACE}/prometheusrules/kvraft")
     expect(rules["metadata"]["labels"]["release"], "prometheus")
     Path("rules.json").write_text(json.dumps(rules["spec"]))
@@ -200,7 +200,7 @@ def reinstall(writer):
     before = api(f"/api/v1{NAMESPACE}/secrets/kvraft")["data"]
     upgrade("--set=replicas=3")
     run("helm", "uninstall", "kvraft", "--wait", "--cascade=foreground")
-    shell(block("DEPLOY.md", "helm install"))
+    shell(block("CONTAINERS.md", "helm install"))
     writer.check("a new installation with the old volumes", 3)
     expect(api(f"/api/v1{NAMESPACE}/secrets/kvraft")["data"] == before, True)
 

@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn the_documented_file_can_be_written_in_several_ways() {
-        const GUIDE: &str = include_str!("../../../../docs/operate/USERS.md");
+        const GUIDE: &str = include_str!("../../../../docs/operate/ACCESS.md");
         let text = GUIDE.split("```toml\n").nth(1).and_then(|it| it.split("```").next()).unwrap();
         let parse = |bytes: Vec<u8>| parse_file(Path::new("users.toml"), &Ok(bytes)).unwrap();
         let expected = parse(text.into());

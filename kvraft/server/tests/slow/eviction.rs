@@ -8,7 +8,7 @@ use crate::program::replay;
 use std::fs;
 use std::ops::Range;
 
-const GUIDE: &str = include_str!("../../../../docs/operate/EVICTION.md");
+const GUIDE: &str = include_str!("../../../../docs/operate/CAPACITY.md");
 
 /// Returns the first block of the guide in this language.
 fn quoted(language: &str) -> &'static str {

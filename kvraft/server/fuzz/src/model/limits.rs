@@ -1,5 +1,5 @@
 //! What the limit of a database does after each *unit*: a command, a transaction or a script. The
-//! rules are those of `docs/operate/EVICTION.md`.
+//! rules are those of "Rules of eviction" in `docs/operate/CAPACITY.md`.
 //!
 //! At a server that lacks the limit, neighbours in a pipeline can form one unit, unless they use
 //! collections or Lua. No other client sees the states between them, so only the last one must keep
