@@ -25,26 +25,42 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
 }
 
 /// Parses the value of an option as [`parse_time`] does, but also with spaces, capitals and units
-/// in words. A whole number without a unit means seconds.
+/// in words, and as a sum such as `1m30s`. A whole number without a unit means seconds.
 ///
 /// ```
 /// assert_eq!(labrpc::parse_time_option("90"), labrpc::parse_time_option("1.5m"));
 /// assert_eq!(labrpc::parse_time_option(" 2 Minutes"), labrpc::parse_time_option("120sec"));
+/// assert_eq!(labrpc::parse_time_option("1m30s"), labrpc::parse_time_option("1 min 30 sec"));
+/// assert_eq!(labrpc::parse_time_option("1m30s"), labrpc::parse_time_option("90"));
+/// assert!(labrpc::parse_time_option("1m30").is_err());
 /// assert!(labrpc::parse_time_option("soon").unwrap_err().contains("such as 30s"));
 /// ```
 pub fn parse_time_option(text: &str) -> Result<Duration, String> {
     let text = text.trim().to_ascii_lowercase();
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let unit = match unit.strip_suffix('s').unwrap_or(unit) {
-        "msec" | "millisecond" => "ms",
-        "sec" | "second" => "s",
-        "min" | "minute" => "m",
-        "hr" | "hour" => "h",
-        _ => unit,
-    };
-    let time = parse_time(&format!("{}{unit}", number.trim_end()));
     let seconds = || text.parse().ok().map(|it: u32| Duration::from_secs(it.into()));
-    time.or_else(seconds).ok_or_else(|| "expected a time such as 30s, 10m or 1h".into())
+    parse_sum(&text).or_else(seconds).ok_or_else(|| "expected a time such as 30s, 10m or 1h".into())
+}
+
+/// Parses one or more numbers that each have a unit, and adds them.
+fn parse_sum(mut text: &str) -> Option<Duration> {
+    let mut sum = 0_u64;
+    loop {
+        let (number, rest) = text.split_at(text.find(char::is_alphabetic)?);
+        let end = rest.find(|it: char| !it.is_alphabetic()).unwrap_or(rest.len());
+        let (unit, rest) = rest.split_at(end);
+        let unit = match unit.strip_suffix('s').unwrap_or(unit) {
+            "msec" | "millisecond" => "ms",
+            "sec" | "second" => "s",
+            "min" | "minute" => "m",
+            "hr" | "hour" => "h",
+            _ => unit,
+        };
+        sum = sum.checked_add(nanos(parse_time(&format!("{}{unit}", number.trim()))?))?;
+        if rest.is_empty() {
+            return Some(Duration::from_nanos(sum));
+        }
+        text = rest;
+    }
 }
 
 /// Parses a time as people write it, exactly: `500ms`, `1.5s`, `2m`. Returns `None` without a unit.

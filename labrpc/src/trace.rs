@@ -36,6 +36,8 @@ pub enum Loss {
     CrashedSince,
     /// The bytes can't be decoded as a message.
     Garbled,
+    /// The message matches a filter of [`lose_messages`](crate::World::lose_messages).
+    Filtered,
 }
 
 impl fmt::Display for Loss {
@@ -47,6 +49,7 @@ impl fmt::Display for Loss {
             Self::ReceiverDown => "receiver is down",
             Self::CrashedSince => "sender or receiver has crashed since",
             Self::Garbled => "invalid message",
+            Self::Filtered => "the test loses such messages",
         })
     }
 }

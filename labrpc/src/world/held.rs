@@ -97,7 +97,7 @@ impl<P: Process> World<P> {
         let is_behind_held = self.links.are_ordered && !self.links.at(from, to).held.is_empty();
         if filter.is_some_and(|it| it.loses) {
             let flight = self.take(slot);
-            self.lose_on_link(flight, Loss::Random);
+            self.lose_on_link(flight, Loss::Filtered);
         } else if filter.is_some() || is_behind_held {
             self.let_survive(slot);
             self.links.at_mut(from, to).held.push(slot);

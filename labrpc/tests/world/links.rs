@@ -309,10 +309,12 @@ fn messages_are_held_or_lost_by_their_content() {
     let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
     world.hold_messages(|_, _, message| matches!(message, Ask(1..=3)));
     world.lose_messages(|_, _, message| matches!(message, Ask(2)));
+    world.set_trace(Trace::all());
     for number in 1..=4 {
         ask(&mut world, a, b, number);
     }
     world.run_for(ms(100));
+    assert_eq!(losses(&world), [Loss::Filtered]);
     assert_eq!(received(&world, b), [(a, Ask(4))]);
     world.restart(b).unwrap();
     world.pass_messages();
