@@ -1,5 +1,5 @@
 # Publishes the manual, the playground and the API documentation on GitHub Pages. It runs only when
-# it is started by hand: see "Publish the manual" in CONTRIBUTING.md.
+# it is started by hand: see "Publish the manual" in .ci/RELEASE.md.
 name: pages
 on:
   workflow_dispatch:

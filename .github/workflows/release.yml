@@ -1,4 +1,4 @@
-# Publishes a release for a tag of the form vX.Y.Z. CONTRIBUTING.md names its settings.
+# Publishes a release for a tag of the form vX.Y.Z. .ci/RELEASE.md names its settings.
 name: release
 on:
   push:

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 const FOLDERS: [&str; 8] =
     ["docs", "kvraft", "labgob", "labrpc", "raft", "shardkv", "shardmaster", "tests"];
 
-fn root() -> PathBuf {
+pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 /// Returns the Markdown files below a folder, except those in build folders and hidden folders.
-fn pages(folder: &Path) -> Vec<PathBuf> {
+pub fn pages(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).expect("the folder exists") {
         let entry = entry.expect("the folder can be read");

@@ -3,6 +3,7 @@
 
 #![allow(unreachable_pub, reason = "nothing depends on this program")]
 
+mod budgets;
 #[path = "../tools/console.rs"]
 mod console;
 mod docs;
