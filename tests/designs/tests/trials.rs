@@ -77,7 +77,7 @@ fn the_adversary_alone_catches_nine_in_ten_mistakes() {
 
 #[test]
 fn the_chapter_quotes_a_story_of_the_adversary() {
-    let chapter = include_str!("../../../docs/labs/lab3.md");
+    let chapter = include_str!("../../../docs/labs/TESTS.md");
     let quoted = chapter.lines().skip_while(|it| !it.starts_with("What happened"));
     let quoted: Vec<_> = quoted.take_while(|it| *it != "```").collect();
     let (status, text) =
