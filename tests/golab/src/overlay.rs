@@ -55,12 +55,19 @@ impl<'a> Overlay<'a> {
         for (file, edits) in edited {
             let source = read_source(&library.join(file)).map_err(|it| self.go.unknown(&it))?;
             let unknown = |text| self.go.unknown(&format!("it looks for {text:?} in {file}"));
-            self.put(library.join(file), &apply(edits, &source).map_err(unknown)?)?;
+            self.put_in_library(library.join(file), &apply(edits, &source).map_err(unknown)?)?;
         }
         for (file, source) in added {
-            self.put(library.join(file), source)?;
+            self.put_in_library(library.join(file), source)?;
         }
         Ok(())
+    }
+
+    /// The scheduler knows Go's library by its path. Go's cache ignores where the library is, but
+    /// compiles the path of a replaced file into its package. So each copy names its path.
+    fn put_in_library(&mut self, file: PathBuf, source: &str) -> Result<(), String> {
+        let source = format!("{source}\n// {}\n", file.to_string_lossy().escape_debug());
+        self.put(file, &source)
     }
 
     pub(crate) fn put(&mut self, file: PathBuf, source: &str) -> Result<(), String> {

@@ -3,6 +3,8 @@
 use crate::common::{assert_has, course, golab, package, path_with_oldest_go};
 use std::env;
 use std::fs;
+use std::os::unix::fs::symlink;
+use std::process::Command;
 use support::or_skip;
 
 /// Each mistake, scenarios that find it, and parts of the report. Few seeds find `start_gap`.
@@ -74,6 +76,18 @@ fn runs_repeat_with_the_newest_and_the_oldest_go() {
         assert_has(&text, &["24 runs: the same both times"]);
         assert!(!text.contains("FAILED"), "{text}");
     }
+}
+
+#[test]
+fn a_go_that_has_moved_gives_the_same_run() {
+    let course = or_skip!(course());
+    let root = Command::new("go").args(["env", "GOROOT"]).output().unwrap().stdout;
+    let folder = tempfile::tempdir().unwrap();
+    let moved = folder.path().join("go");
+    symlink(str::from_utf8(&root).unwrap().trim(), &moved).unwrap();
+    let arguments = "replay initial_election_2a --seed 0";
+    let before = golab(&course, &[], arguments, 0);
+    assert_eq!(golab(&course, &[("GOROOT", moved.to_str().unwrap())], arguments, 0), before);
 }
 
 #[test]
