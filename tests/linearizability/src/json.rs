@@ -1,7 +1,8 @@
 //! Histories of the key/value store as lines of JSON.
 
 use super::{KvOp, KvOperation, Operation};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Number;
 use std::fmt;
 
 #[derive(Serialize, Deserialize)]
@@ -12,12 +13,64 @@ struct Line {
     key: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "null_as_empty", skip_serializing_if = "Option::is_none")]
     output: Option<String>,
-    call: u64,
+    call: Number,
     // `deserialize_with` makes the field mandatory: an operation that never returned needs `null`.
     #[serde(rename = "return", deserialize_with = "Option::deserialize")]
-    returned: Option<u64>,
+    returned: Option<Number>,
+}
+
+/// Reads the `null` that recorders write for a missing key.
+fn null_as_empty<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    Ok(Some(Option::deserialize(from)?.unwrap_or_default()))
+}
+
+impl Line {
+    fn times(&self) -> impl Iterator<Item = &Number> {
+        [&self.call].into_iter().chain(&self.returned)
+    }
+
+    /// Multiplies the times by `scale`, if there is one.
+    fn into_operation(self, scale: Option<f64>) -> KvOperation {
+        #[expect(clippy::cast_sign_loss, reason = "negative times are refused")]
+        let whole = |time: &Number| match (time.as_u64(), scale) {
+            (Some(time), None) => time,
+            _ => (decimal(time) * scale.unwrap_or(1.0)).round() as u64,
+        };
+        let (key, value) = (self.key, self.value.unwrap_or_default());
+        let op = match self.op {
+            Kind::Get => KvOp::Get { key },
+            Kind::Put => KvOp::Put { key, value },
+            Kind::Append => KvOp::Append { key, value },
+        };
+        let end = self.returned.map(|at| (whole(&at), self.output.unwrap_or_default()));
+        Operation { client: self.client, op, call: whole(&self.call), end }
+    }
+}
+
+fn decimal(time: &Number) -> f64 {
+    time.as_f64().expect("each number of JSON is near an f64")
+}
+
+/// Returns the power of ten that makes all times whole, or the highest with which they fit in a
+/// `u64`. Returns `None` if they are whole already.
+fn scale_of(lines: &[Line]) -> Option<f64> {
+    let (mut decimals, mut latest) = (0, 0.0_f64);
+    for time in lines.iter().flat_map(Line::times) {
+        latest = latest.max(decimal(time));
+        if !time.is_u64() {
+            let text = decimal(time).to_string();
+            decimals = decimals.max(text.split_once('.').map_or(0, |it| it.1.len()));
+        }
+    }
+    let mut scale = 1.0;
+    for _ in 0..decimals {
+        if latest * scale * 10.0 < u64::MAX as f64 {
+            scale *= 10.0;
+        }
+    }
+    (decimals > 0).then_some(scale)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,8 +123,8 @@ pub fn to_json_lines(history: &[KvOperation]) -> String {
             KvOp::Append { key, value } => (Kind::Append, key, Some(value)),
         };
         let output = operation.ret().filter(|_| op == Kind::Get).cloned();
-        let (client, call, returned) = (operation.client, operation.call, operation.returned());
-        let line = Line { client, op, key, value, output, call, returned };
+        let (call, returned) = (operation.call.into(), operation.returned().map(Number::from));
+        let line = Line { client: operation.client, op, key, value, output, call, returned };
         out += &serde_json::to_string(&line).expect("numbers and strings always serialize");
         out.push('\n');
     }
@@ -86,8 +139,9 @@ pub fn to_json_lines(history: &[KvOperation]) -> String {
 /// {"client": 3, "op": "put", "key": "k", "value": "y", "call": 17, "return": null}
 /// ```
 ///
-/// `call` and `return` are times of one clock. `null` means that the operation never returned. Only
-/// gets have an `output`.
+/// `call` and `return` are times of one clock. `null` means that the operation never returned. If a
+/// time has decimals, all are multiplied by a power of ten, so that 1.5 and 2.25 become 150 and 225.
+/// Only gets have an `output`. For a missing key, that is `""` or `null`.
 ///
 /// ```
 /// use linearizability::from_json_lines;
@@ -96,14 +150,17 @@ pub fn to_json_lines(history: &[KvOperation]) -> String {
 /// assert_eq!(error.to_string(), "line 1: \"return\" is 4, which is before \"call\", 5");
 /// ```
 pub fn from_json_lines(text: &[u8]) -> Result<Vec<KvOperation>, BadLine> {
-    (1..)
-        .zip(text.split(|byte| *byte == b'\n'))
-        .filter(|(_, line)| !line.trim_ascii().is_empty())
-        .map(|(number, line)| parse(line).map_err(|why| BadLine { line: number, why }))
-        .collect()
+    let mut lines = Vec::new();
+    for (number, line) in (1..).zip(text.split(|byte| *byte == b'\n')) {
+        if !line.trim_ascii().is_empty() {
+            lines.push(parse(line).map_err(|why| BadLine { line: number, why })?);
+        }
+    }
+    let scale = scale_of(&lines);
+    Ok(lines.into_iter().map(|it| it.into_operation(scale)).collect())
 }
 
-fn parse(line: &[u8]) -> Result<KvOperation, String> {
+fn parse(line: &[u8]) -> Result<Line, String> {
     let line = str::from_utf8(line)
         .map_err(|error| format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1))?;
     if !line.trim_start().starts_with('{') {
@@ -115,34 +172,37 @@ fn parse(line: &[u8]) -> Result<KvOperation, String> {
         let what = what.split(" at line 1 column").next().unwrap_or_default().to_string();
         format!("{what} (column {column})")
     })?;
-    let Line { client, op, key, value, output, call, returned } = line;
-    if let Some(returned) = returned
-        && returned < call
-    {
-        return Err(format!("\"return\" is {returned}, which is before \"call\", {call}"));
-    }
+    check_times(&line)?;
     let has = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
-    let wrong = match op {
-        Kind::Get if has(&value) => "a get can't have a \"value\"; its answer is the \"output\"",
-        Kind::Get if output.is_none() && returned.is_some() => {
+    let wrong = match line.op {
+        Kind::Get if has(&line.value) => {
+            "a get can't have a \"value\"; its answer is the \"output\""
+        }
+        Kind::Get if line.output.is_none() && line.returned.is_some() => {
             "a get that returned needs an \"output\""
         }
-        Kind::Get if output.is_some() && returned.is_none() => {
+        Kind::Get if has(&line.output) && line.returned.is_none() => {
             "a get that never returned can't have an \"output\""
         }
-        Kind::Put | Kind::Append if value.is_none() => "puts and appends need a \"value\"",
-        Kind::Put | Kind::Append if has(&output) => "only gets can have an \"output\"",
-        _ => "",
+        Kind::Put | Kind::Append if line.value.is_none() => "puts and appends need a \"value\"",
+        Kind::Put | Kind::Append if has(&line.output) => "only gets can have an \"output\"",
+        _ => return Ok(line),
     };
-    if !wrong.is_empty() {
-        return Err(wrong.to_string());
+    Err(wrong.to_string())
+}
+
+fn check_times(line: &Line) -> Result<(), String> {
+    let range = 0.0..=u64::MAX as f64;
+    if let Some(time) = line.times().find(|it| !range.contains(&decimal(it))) {
+        return Err(format!("the time {time} isn't from 0 to {}", u64::MAX));
     }
-    let value = value.unwrap_or_default();
-    let op = match op {
-        Kind::Get => KvOp::Get { key },
-        Kind::Put => KvOp::Put { key, value },
-        Kind::Append => KvOp::Append { key, value },
+    let Line { call, returned: Some(returned), .. } = line else { return Ok(()) };
+    let is_before = match (returned.as_u64(), call.as_u64()) {
+        (Some(returned), Some(call)) => returned < call,
+        _ => decimal(returned) < decimal(call),
     };
-    let end = returned.map(|at| (at, output.unwrap_or_default()));
-    Ok(Operation { client, op, call, end })
+    if is_before {
+        return Err(format!("\"return\" is {returned}, which is before \"call\", {call}"));
+    }
+    Ok(())
 }
