@@ -5,6 +5,7 @@ use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8};
 use std::fs;
 use std::path::Path;
+use unicode_normalization::UnicodeNormalization;
 
 /// The characters that can separate the cells of a row. A comma is often text, so it comes last.
 pub(crate) const SEPARATORS: [u8; 3] = *b"\t;,";
@@ -77,6 +78,17 @@ pub(crate) fn rows(text: &str, separator: u8) -> Vec<Row> {
         }
     }
     rows
+}
+
+/// Returns the form in which names are compared. In a file's name, macOS can write an accent as a
+/// character of its own, and a web page has no-break spaces.
+pub(crate) fn normalized(name: &str) -> String {
+    name.trim().nfkc().collect()
+}
+
+/// Returns the [normalized] form in lower case.
+pub(crate) fn folded(name: &str) -> String {
+    normalized(name).to_lowercase()
 }
 
 /// Whether a text has at least one digit, and nothing else.

@@ -119,7 +119,7 @@ fn hand_ins(
 ) -> Result<Vec<HandIn>, String> {
     let mut listed = vec![None; sources.len()];
     if let Some(path) = &arguments.late_days {
-        let parsed = late::parse_list(&table::read(path)?, &all_names(sources, folders, sheet));
+        let parsed = late::list::parse(&table::read(path)?, &all_names(sources, folders, sheet));
         listed = parsed.map_err(|why| format!("{}: {why}", path.display()))?;
     }
     let (mut hand_ins, mut is_any_known) = (Vec::new(), arguments.late_days.is_some());

@@ -46,7 +46,7 @@ pub(crate) fn required(platform: Platform) -> &'static [&'static [&'static str]]
 /// Returns the first column with one of these titles, ignoring case.
 pub(crate) fn find(header: &Row, titles: &[&str]) -> Option<usize> {
     let has_title = |at: &usize| {
-        let found = header.cell(*at).to_lowercase();
+        let found = table::folded(header.cell(*at));
         titles.iter().any(|it| it.to_lowercase() == found)
     };
     (0..header.cells.len()).find(has_title)
@@ -68,7 +68,7 @@ impl Columns {
     pub(crate) fn new(
         platform: Platform,
         header: &mut Row,
-        rows: &[Row],
+        rows: &mut [Row],
         wanted: Option<&str>,
     ) -> Result<Self, String> {
         let mut at = Vec::new();
@@ -109,7 +109,7 @@ impl Columns {
     /// Reads titles such as `Lab 2 (815)`. `required` has the positions of the required columns.
     fn of_canvas(
         header: &Row,
-        rows: &[Row],
+        rows: &mut [Row],
         required: &[usize],
         wanted: Option<&str>,
     ) -> Result<Self, String> {
@@ -124,8 +124,7 @@ impl Columns {
             }
         }
         let grade = choose(header, &assignments, wanted)?;
-        let is_maximum = |row: &&Row| row.cell(name).eq_ignore_ascii_case("Points Possible");
-        let maximum = rows.iter().find(is_maximum).ok_or(
+        let maximum = points_possible(rows, name, id, grade).ok_or(
             "there is no row `Points Possible`: export the gradebook again, and don't edit it",
         )?;
         // Canvas expects the student's columns first, from the name to the section.
@@ -136,7 +135,6 @@ impl Columns {
             kept.extend(find(header, &[title]));
         }
         kept.extend([section, grade]);
-        let maximum = maximum.cell(grade).to_string();
         Ok(Self { id, grade, maximum, kept, imported: vec![grade], ..Self::default() })
     }
 
@@ -188,6 +186,23 @@ impl Columns {
     }
 }
 
+/// Returns the grade in Canvas's row `Points Possible`. If the column of names is empty, that is the
+/// only row above the students that has a number. It then gets its name back, for the import.
+fn points_possible(rows: &mut [Row], name: usize, id: usize, grade: usize) -> Option<String> {
+    const NAME: &str = "Points Possible";
+    if let Some(row) = rows.iter().find(|it| it.cell(name).eq_ignore_ascii_case(NAME)) {
+        return Some(row.cell(grade).into());
+    }
+    if rows.iter().any(|it| !it.cell(name).is_empty()) {
+        return None;
+    }
+    let above = rows.iter_mut().take_while(|it| it.cell(id).is_empty());
+    let mut found: Vec<_> = above.filter(|it| table::hundredths(it.cell(grade)).is_ok()).collect();
+    let [row] = &mut found[..] else { return None };
+    row.cells[name] = format!("    {NAME}");
+    Some(row.cell(grade).into())
+}
+
 /// Turns `100.000` into `100.00`, because Moodle writes no separator of thousands. A spreadsheet
 /// may add one, so `1,000` in an English sheet and `1.000` in a German one stay ambiguous.
 fn maximum_of_moodle(text: &str, is_english: bool) -> String {
@@ -216,8 +231,8 @@ struct Assignment<'a> {
 fn choose(header: &Row, all: &[Assignment<'_>], wanted: Option<&str>) -> Result<usize, String> {
     let mut found = Vec::new();
     for it in all {
-        let names = [it.title, it.id, header.cell(it.column)].map(str::to_lowercase);
-        if wanted.is_none_or(|wanted| names.contains(&wanted.trim().to_lowercase())) {
+        let names = [it.title, it.id, header.cell(it.column)].map(table::folded);
+        if wanted.is_none_or(|wanted| names.contains(&table::folded(wanted))) {
             found.push(it.column);
         }
     }

@@ -27,7 +27,7 @@ pub(crate) struct Sheet {
     columns: Columns,
     /// The possible points, in hundredths.
     points: u64,
-    /// The position in `rows` of each student, by the platform's id in lower case.
+    /// The position in `rows` of each student, by the platform's [folded](table::folded) id.
     students: BTreeMap<String, usize>,
     /// The position in `rows` of each submission that has a row, by its name.
     submissions: BTreeMap<String, usize>,
@@ -64,7 +64,7 @@ impl Sheet {
             }
             row.cells.resize(header.cells.len(), String::new());
         }
-        let mut columns = Columns::new(platform, &mut header, &rows, column)?;
+        let mut columns = Columns::new(platform, &mut header, &mut rows, column)?;
         columns.kept.retain(|at| !header.cell(*at).is_empty());
         let points = columns.points()?;
         let students = students(platform, &rows, columns.id)?;
@@ -84,7 +84,7 @@ impl Sheet {
                 None => continue,
             };
             self.check_group(name)?;
-            let row = ids.iter().find_map(|it| self.students.get(&it.to_lowercase()));
+            let row = ids.iter().find_map(|it| self.students.get(&table::folded(it)));
             let Some(&row) = row else { continue };
             if let Some((other, _)) = self.submissions.iter().find(|(_, it)| **it == row) {
                 let line = self.rows[row].line;
@@ -107,7 +107,7 @@ impl Sheet {
     fn check_group(&self, submission: &str) -> Result<(), String> {
         let Some(column) = self.columns.group else { return Ok(()) };
         // Moodle removes characters such as `:` and `/` from the name of a folder.
-        let letters = |text: &str| text.replace(|it: char| !it.is_alphanumeric(), "");
+        let letters = |text| table::normalized(text).replace(|it: char| !it.is_alphanumeric(), "");
         let name = letters(submission.rsplit_once('_').map_or(submission, |it| it.0));
         let mut groups = self.rows.iter().map(|it| it.cell(column)).filter(|it| !it.is_empty());
         if groups.any(|group| letters(group) == name) {
@@ -265,7 +265,7 @@ fn split(text: &str, platform: Platform) -> Result<(Row, Vec<Row>), String> {
     ))
 }
 
-/// Returns the position of each student's row, by the id in lower case.
+/// Returns the position of each student's row, by the folded id.
 fn students(
     platform: Platform,
     rows: &[Row],
@@ -287,7 +287,7 @@ fn students(
                 "line {line}: `{cell}` isn't an id of {platform}: download the sheet again"
             ));
         }
-        if let Some(first) = students.insert(id.to_lowercase(), at) {
+        if let Some(first) = students.insert(table::folded(id), at) {
             let first = rows[first].line;
             return Err(format!("`{cell}` is in the lines {first} and {line}: remove one"));
         }

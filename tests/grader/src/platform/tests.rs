@@ -128,6 +128,28 @@ fn canvas_gets_its_columns_in_its_own_order() {
 }
 
 #[test]
+fn canvas_needs_no_names() {
+    let sheet = "Student,ID,Section,Lab 2 (71)\n,,,Manual Posting\n,,,20.00\n,11,One,3.00";
+    let filled = fill(&CANVAS_FILES, sheet.as_bytes(), None).unwrap();
+    assert_eq!(lines(&filled)[2..], ["    Points Possible,,,20.00", ",11,One,20.00"]);
+    let error = fill(&CANVAS_FILES, sheet.replace(",,,20.00\n", "").as_bytes(), None).unwrap_err();
+    assert!(error.contains("no row `Points Possible`"), "{error}");
+}
+
+#[test]
+fn an_accent_may_be_a_character_of_its_own() {
+    let files = ["Lab_jose\u{301}_attempt_2026-01-31-10-00-00_lab2.zip"];
+    let sheet = "Username,Übung [Total Pts: 20 Score] |71\nJosé,";
+    let filled = fill(&files, sheet.as_bytes(), Some("U\u{308}bung")).unwrap();
+    assert_eq!(lines(&filled)[1], "\"José\",\"20.00\"");
+
+    let sheet =
+        "ID,Gruppe,Bewertung,Bestwertung,Zuletzt gea\u{308}ndert (Bewertung)\n11,Grün,,20,-";
+    let error = fill(&["Gru\u{308}n_11_assignsubmission_file"], sheet.as_bytes(), None);
+    assert!(error.unwrap_err().contains("is a group"));
+}
+
+#[test]
 fn blackboard_finds_usernames_with_underscores() {
     let filled = fill(&BLACKBOARD_FILES, BLACKBOARD.as_bytes(), None).unwrap();
     let expected = [
@@ -143,7 +165,8 @@ fn a_sheet_can_be_saved_by_a_spreadsheet() {
     let expected = fill(&MOODLE_FILES, MOODLE.as_bytes(), None).unwrap().bytes;
     let separated = |by: &str| MOODLE.replace(',', by).replace(&format!("{by} A"), ", A");
     let utf16 = format!("\u{feff}{}", separated("\t"));
-    let variants: [Vec<u8>; 6] = [
+    let variants: [Vec<u8>; 7] = [
+        format!(",{}", MOODLE.replace('\n', "\n,")).into(),
         format!("\u{feff}{}", MOODLE.replace('\n', "\r\n")).into(),
         format!("sep=;\n{}", separated(";")).into(),
         format!("Grades of lab 2\n\n{MOODLE},,,\n").into(),
