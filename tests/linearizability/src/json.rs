@@ -1,13 +1,15 @@
 //! Histories of the key/value store as lines of JSON.
 
+mod time;
+
 use super::{KvOp, KvOperation, Operation};
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Number;
 use std::fmt;
+use time::Time;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Line {
+struct Line<T> {
     client: u64,
     op: Kind,
     key: String,
@@ -15,10 +17,10 @@ struct Line {
     value: Option<String>,
     #[serde(default, deserialize_with = "null_as_empty", skip_serializing_if = "Option::is_none")]
     output: Option<String>,
-    call: Number,
+    call: T,
     // `deserialize_with` makes the field mandatory: an operation that never returned needs `null`.
     #[serde(rename = "return", deserialize_with = "Option::deserialize")]
-    returned: Option<Number>,
+    returned: Option<T>,
 }
 
 /// Reads the `null` that recorders write for a missing key.
@@ -26,51 +28,17 @@ fn null_as_empty<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D
     Ok(Some(Option::deserialize(from)?.unwrap_or_default()))
 }
 
-impl Line {
-    fn times(&self) -> impl Iterator<Item = &Number> {
-        [&self.call].into_iter().chain(&self.returned)
-    }
-
-    /// Multiplies the times by `scale`, if there is one.
-    fn into_operation(self, scale: Option<f64>) -> KvOperation {
-        #[expect(clippy::cast_sign_loss, reason = "negative times are refused")]
-        let whole = |time: &Number| match (time.as_u64(), scale) {
-            (Some(time), None) => time,
-            _ => (decimal(time) * scale.unwrap_or(1.0)).round() as u64,
-        };
+impl Line<Time> {
+    fn into_operation(self, number: impl Fn(Time) -> u64) -> KvOperation {
         let (key, value) = (self.key, self.value.unwrap_or_default());
         let op = match self.op {
             Kind::Get => KvOp::Get { key },
             Kind::Put => KvOp::Put { key, value },
             Kind::Append => KvOp::Append { key, value },
         };
-        let end = self.returned.map(|at| (whole(&at), self.output.unwrap_or_default()));
-        Operation { client: self.client, op, call: whole(&self.call), end }
+        let end = self.returned.map(|at| (number(at), self.output.unwrap_or_default()));
+        Operation { client: self.client, op, call: number(self.call), end }
     }
-}
-
-fn decimal(time: &Number) -> f64 {
-    time.as_f64().expect("each number of JSON is near an f64")
-}
-
-/// Returns the power of ten that makes all times whole, or the highest with which they fit in a
-/// `u64`. Returns `None` if they are whole already.
-fn scale_of(lines: &[Line]) -> Option<f64> {
-    let (mut decimals, mut latest) = (0, 0.0_f64);
-    for time in lines.iter().flat_map(Line::times) {
-        latest = latest.max(decimal(time));
-        if !time.is_u64() {
-            let text = decimal(time).to_string();
-            decimals = decimals.max(text.split_once('.').map_or(0, |it| it.1.len()));
-        }
-    }
-    let mut scale = 1.0;
-    for _ in 0..decimals {
-        if latest * scale * 10.0 < u64::MAX as f64 {
-            scale *= 10.0;
-        }
-    }
-    (decimals > 0).then_some(scale)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,8 +91,8 @@ pub fn to_json_lines(history: &[KvOperation]) -> String {
             KvOp::Append { key, value } => (Kind::Append, key, Some(value)),
         };
         let output = operation.ret().filter(|_| op == Kind::Get).cloned();
-        let (call, returned) = (operation.call.into(), operation.returned().map(Number::from));
-        let line = Line { client: operation.client, op, key, value, output, call, returned };
+        let (client, call, returned) = (operation.client, operation.call, operation.returned());
+        let line = Line { client, op, key, value, output, call, returned };
         out += &serde_json::to_string(&line).expect("numbers and strings always serialize");
         out.push('\n');
     }
@@ -139,9 +107,9 @@ pub fn to_json_lines(history: &[KvOperation]) -> String {
 /// {"client": 3, "op": "put", "key": "k", "value": "y", "call": 17, "return": null}
 /// ```
 ///
-/// `call` and `return` are times of one clock. `null` means that the operation never returned. If a
-/// time has decimals, all are multiplied by a power of ten, so that 1.5 and 2.25 become 150 and 225.
-/// Only gets have an `output`. For a missing key, that is `""` or `null`.
+/// `call` and `return` are times of one clock. `null` means that the operation never returned. If
+/// a time has decimals, all times are replaced by their ranks: 1 for the earliest, and so on. Only
+/// gets have an `output`. For a missing key, that is `""` or `null`.
 ///
 /// ```
 /// use linearizability::from_json_lines;
@@ -156,23 +124,40 @@ pub fn from_json_lines(text: &[u8]) -> Result<Vec<KvOperation>, BadLine> {
             lines.push(parse(line).map_err(|why| BadLine { line: number, why })?);
         }
     }
-    let scale = scale_of(&lines);
-    Ok(lines.into_iter().map(|it| it.into_operation(scale)).collect())
+    let mut times = Vec::new();
+    for line in &lines {
+        times.push(line.call);
+        times.extend(line.returned);
+    }
+    let has_decimals = times.iter().any(|it| it.as_whole().is_none());
+    if has_decimals {
+        times.sort_unstable();
+        times.dedup();
+    }
+    let number = |time: Time| match time.as_whole() {
+        Some(whole) if !has_decimals => whole,
+        _ => times.partition_point(|it| *it <= time) as u64,
+    };
+    Ok(lines.into_iter().map(|it| it.into_operation(number)).collect())
 }
 
-fn parse(line: &[u8]) -> Result<Line, String> {
+fn parse(line: &[u8]) -> Result<Line<Time>, String> {
     let line = str::from_utf8(line)
         .map_err(|error| format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1))?;
     if !line.trim_start().starts_with('{') {
         return Err("expected an object such as {\"client\": 1, \"op\": \"get\", …}".to_string());
     }
-    let line: Line = serde_json::from_str(line).map_err(|error| {
+    let line: Line<Time> = serde_json::from_str(line).map_err(|error| {
         // The parser sees each line alone, so its line number is always 1.
         let (what, column) = (error.to_string(), error.column());
         let what = what.split(" at line 1 column").next().unwrap_or_default().to_string();
         format!("{what} (column {column})")
     })?;
-    check_times(&line)?;
+    if let Some(returned) = line.returned
+        && returned < line.call
+    {
+        return Err(format!("\"return\" is {returned}, which is before \"call\", {}", line.call));
+    }
     let has = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
     let wrong = match line.op {
         Kind::Get if has(&line.value) => {
@@ -189,20 +174,4 @@ fn parse(line: &[u8]) -> Result<Line, String> {
         _ => return Ok(line),
     };
     Err(wrong.to_string())
-}
-
-fn check_times(line: &Line) -> Result<(), String> {
-    let range = 0.0..=u64::MAX as f64;
-    if let Some(time) = line.times().find(|it| !range.contains(&decimal(it))) {
-        return Err(format!("the time {time} isn't from 0 to {}", u64::MAX));
-    }
-    let Line { call, returned: Some(returned), .. } = line else { return Ok(()) };
-    let is_before = match (returned.as_u64(), call.as_u64()) {
-        (Some(returned), Some(call)) => returned < call,
-        _ => decimal(returned) < decimal(call),
-    };
-    if is_before {
-        return Err(format!("\"return\" is {returned}, which is before \"call\", {call}"));
-    }
-    Ok(())
 }

@@ -21,7 +21,7 @@ const HISTORY: &str = r#"File with the history, one operation per line as a JSON
 {"client": 3, "op": "put", "key": "k", "value": "y", "call": 17, "return": null}
 
 "call" and "return" are the times at which the operation started and ended, on one clock for all clients and in any
-unit. Times with decimals are shown as whole numbers: 1.5 and 2.25 become 150 and 225. If the operation never
+unit. If a time has decimals, the report shows the rank of each time: 1 for the earliest. If the operation never
 returned, "return" is `null`. The "output" of a missing key is "" or `null`."#;
 
 #[derive(Debug, Args)]

@@ -25,8 +25,10 @@ fn errors_name_the_line_and_the_problem() {
         (with(", \"return\": 3", ""), "missing field `return`"),
         (with("\"return\": 3", "\"return\": 0"), "\"return\" is 0, which is before \"call\", 1"),
         (with("3}", "0.5}"), "\"return\" is 0.5, which is before \"call\", 1"),
-        (with("\"call\": 1", "\"call\": -1"), "the time -1 isn't from 0 to"),
-        (with("3}", "1e30}"), "isn't from 0 to"),
+        (with("\"call\": 1", "\"call\": -1"), "the time -1 isn't a number from 0 to"),
+        (with("3}", "1e30}"), "the time 1e30 isn't a number"),
+        (with("3}", "1e-99}"), "with at most 38 decimals"),
+        (with("3}", "\"3 ä\"}"), "the time \"3 ä\" isn't a number"),
         (with("\"client\"", "\"who\""), "unknown field `who`"),
         (format!("{GET} {GET}"), "trailing characters"),
     ];
@@ -55,19 +57,17 @@ fn a_missing_key_may_be_null() {
 }
 
 #[test]
-fn times_with_decimals_keep_their_order() {
-    let times = |texts: [&str; 2]| {
-        let lines = texts.map(|it| GET.replace("\"call\": 1, \"return\": 3", it)).join("\n");
-        let history = from_json_lines(lines.as_bytes()).expect("valid lines");
-        history.iter().flat_map(|it| [it.call, it.returned().expect("a time")]).collect::<Vec<_>>()
+fn times_with_decimals_keep_their_exact_order() {
+    let read = |call: &str, returned: &str| {
+        let line = GET.replace("1, \"return\": 3", &format!("{call}, \"return\": {returned}"));
+        let history = from_json_lines(line.as_bytes()).expect("a valid line");
+        (history[0].call, history[0].returned().expect("a time"))
     };
-    let short = times([r#""call": 1e-2, "return": 1.5"#, r#""call": 2, "return": 2.25"#]);
-    assert_eq!(short, [1, 150, 200, 225]);
-    let long = times([
-        r#""call": 0.00012345678901234567, "return": 1767225600.000001"#,
-        r#""call": 1767225600.000002, "return": 1767225600.000003"#,
-    ]);
-    assert!(long.is_sorted_by(|one, next| one < next), "{long:?}");
-    let exact = times([r#""call": 1767225600000000001, "return": 1767225600000000002"#; 2]);
-    assert_eq!(exact[..2], [1_767_225_600_000_000_001, 1_767_225_600_000_000_002]);
+    assert_eq!(read("1e-05", "1.5"), (1, 2));
+    assert_eq!(read("0.00012345678901234567", "9223372036854775807"), (1, 2));
+    assert_eq!(read("1767225600.000000001", "1767225600.000000002"), (1, 2));
+    assert_eq!(read("1767225600.000995", "1767225600.000995000"), (1, 1));
+    assert_eq!(read("125E-2", "0.125e+1"), (1, 1));
+    let whole = 1_767_225_600_000_000_201;
+    assert_eq!(read("1767225600000000201", "1767225600000000202.0"), (whole, whole + 1));
 }
