@@ -64,7 +64,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// The scheduler knows Go's library by its path. Go's cache ignores where the library is, but
-    /// compiles the path of a replaced file into its package. So each copy names its path.
+    /// the path of a replaced file is compiled in. A comment with the path changes the key.
     fn put_in_library(&mut self, file: PathBuf, source: &str) -> Result<(), String> {
         let source = format!("{source}\n// {}\n", file.to_string_lossy().escape_debug());
         self.put(file, &source)
