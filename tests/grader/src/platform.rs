@@ -7,7 +7,7 @@ pub(crate) mod sheet;
 mod tests;
 
 use crate::late::LocalTime;
-use crate::table::is_digits;
+use crate::table::{self, is_digits};
 use std::fmt;
 
 /// A learning platform.
@@ -146,7 +146,8 @@ pub(crate) fn usernames<'a>(name: &'a str, class: &[&str]) -> Vec<&'a str> {
     let mut usernames = Vec::new();
     for (at, _) in name.match_indices('_') {
         let (assignment, username) = name.split_at(at + 1);
-        if class.iter().all(|it| it.starts_with(assignment)) {
+        let assignment = table::normalized(assignment);
+        if class.iter().all(|it| table::normalized(it).starts_with(&assignment)) {
             usernames.push(username);
         }
     }

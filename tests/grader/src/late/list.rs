@@ -2,29 +2,49 @@
 
 use super::Late;
 use crate::table::{self, Row};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+const SMALLER_UNITS: [&str; 3] = ["hour", "minute", "seconds"];
+
 /// The positions of the submissions that each accepted name can mean.
-struct Names(BTreeMap<String, BTreeSet<usize>>);
+#[derive(Default)]
+struct Names {
+    exact: BTreeMap<String, BTreeSet<usize>>,
+    normalized: BTreeMap<String, BTreeSet<usize>>,
+}
 
 impl Names {
-    fn new(names: &[Vec<String>]) -> Self {
-        let mut submissions = BTreeMap::<_, BTreeSet<_>>::new();
-        for (at, accepted) in names.iter().enumerate() {
-            for name in accepted {
-                submissions.entry(table::normalized(name)).or_default().insert(at);
+    fn new(accepted: &[Vec<String>]) -> Self {
+        let mut names = Self::default();
+        for (at, own) in accepted.iter().enumerate() {
+            for name in own {
+                names.exact.entry(name.clone()).or_default().insert(at);
+                names.normalized.entry(table::normalized(name)).or_default().insert(at);
             }
         }
-        Self(submissions)
+        names
     }
 
     fn find(&self, name: &str) -> Vec<usize> {
-        self.0.get(&table::normalized(name)).into_iter().flatten().copied().collect()
+        let found = self.exact.get(name).or_else(|| self.normalized.get(&table::normalized(name)));
+        found.into_iter().flatten().copied().collect()
     }
 
-    fn occur_in(&self, row: &Row) -> bool {
-        row.cells.iter().any(|it| !self.find(it).is_empty())
+    fn has(&self, name: &str) -> bool {
+        !self.find(name).is_empty()
     }
+
+    /// Whether a name is among the words of a text, in any case.
+    fn occur_in(&self, text: &str) -> bool {
+        let words = |it| format!(" {} ", table::folded(it).replace(is_not_in_word, " "));
+        let text = words(text);
+        self.exact.keys().any(|name| text.contains(&words(name)))
+    }
+}
+
+fn is_not_in_word(character: char) -> bool {
+    !character.is_alphanumeric()
 }
 
 /// Parses a student and a number of days in each row. `names` has the accepted names of each
@@ -33,31 +53,18 @@ pub(crate) fn parse(text: &str, names: &[Vec<String>]) -> Result<Vec<Option<Late
     let mut listed = vec![None; names.len()];
     let names = Names::new(names);
     let mut rows = split(text, &names);
-    rows.drain(..rows_above_table(&rows, &names));
+    for caption in rows.drain(..count_captions(&rows, &names)) {
+        eprintln!("note: line {} of the late days is skipped as a caption", caption.line);
+    }
     drop_margin(&mut rows);
     let layout = Layout::take_header(&mut rows)?;
     for row in &rows {
-        let (line, student, days) = (row.line, row.cell(layout.student), row.cell(layout.days));
-        let has_more = (layout.width..row.cells.len()).any(|at| !row.cell(at).is_empty());
-        if days.is_empty() || has_more {
-            return Err(format!(
-                "line {line} must have two cells, a student and the days, such as `\"Lee, Ann\",2`"
-            ));
-        }
-        if student.is_empty() {
-            return Err(format!(
-                "line {line} has days, but no student: add a name from grades.csv"
-            ));
-        }
-        let found = names.find(student);
-        let [at] = found[..] else {
-            return Err(format!(
-                "line {line}: {} submissions are named `{student}`: use a name from grades.csv",
-                found.len()
-            ));
-        };
-        let days = table::hundredths(days).map_err(|why| format!("line {line}: {why}"))?;
-        if listed[at].replace(Late::of_days(days.div_ceil(100))).is_some() {
+        let (at, late) = layout.read(row, &names).map_err(|why| {
+            let is_first = listed.iter().all(Option::is_none);
+            if is_first { format!("{why}. Before a caption, write `# `") } else { why }
+        })?;
+        if listed[at].replace(late).is_some() {
+            let (line, student) = (row.line, row.cell(layout.student));
             return Err(format!("line {line}: `{student}` occurs twice: remove one line"));
         }
     }
@@ -88,14 +95,36 @@ impl Layout {
         let student = student.unwrap_or(usize::from(days == 0));
         Ok(Self { student, days, width: titles.len() })
     }
+
+    /// Returns the position of a row's submission, and how late it is.
+    fn read(&self, row: &Row, names: &Names) -> Result<(usize, Late), String> {
+        let (line, student, days) = (row.line, row.cell(self.student), row.cell(self.days));
+        let has_more = (self.width..row.cells.len()).any(|at| !row.cell(at).is_empty());
+        if days.is_empty() || has_more {
+            return Err(format!(
+                "line {line} must have two cells, a student and the days, such as `\"Lee, Ann\",2`"
+            ));
+        }
+        if student.is_empty() {
+            return Err(format!("line {line} has no student: add a name from grades.csv"));
+        }
+        let found = names.find(student);
+        let [at] = found[..] else {
+            return Err(format!(
+                "line {line}: {} submissions are named `{student}`: use a name from grades.csv",
+                found.len()
+            ));
+        };
+        let days = table::hundredths(days).map_err(|why| format!("line {line}: {why}"))?;
+        Ok((at, Late::of_days(days.div_ceil(100))))
+    }
 }
 
-/// Whether one of a row's cells is about time, none has a digit, and there is more than the first.
+/// Whether a row has several cells, one of which is about time, and no digit.
 fn is_header(row: &Row) -> bool {
     let has_digit = row.cells.concat().contains(|it: char| it.is_ascii_digit());
     let is_about_time = row.cells.iter().any(|it| Title::of(it) != Title::Other);
-    let has_columns = (1..row.cells.len()).any(|at| !row.cell(at).is_empty());
-    is_about_time && has_columns && !has_digit
+    row.cells.len() > 1 && is_about_time && !has_digit
 }
 
 /// The meaning of a column's title.
@@ -124,7 +153,7 @@ impl Title {
         for word in WORDS {
             rest = rest.replace(word, "");
         }
-        if ["hour", "minute", "seconds"].iter().any(|it| title.contains(it)) {
+        if SMALLER_UNITS.iter().any(|it| title.contains(it)) {
             Self::SmallerUnit
         } else if !title.contains("day") && !title.contains("late") {
             Self::Other
@@ -166,39 +195,46 @@ fn column_of_days(header: &Row, titles: &[Title], rows: &[Row]) -> Result<usize,
     }
 }
 
-/// Splits a list at the separator that reveals the most students, or else the most columns. Drops
-/// comments and Excel's line `sep=;`.
+/// Splits a list at the separator that puts a student into the most rows, or else divides the most
+/// rows. Drops comments and Excel's line `sep=;`.
 fn split(text: &str, names: &Names) -> Vec<Row> {
-    let (mut best, mut best_fit) = (Vec::new(), None);
-    for separator in table::SEPARATORS {
+    let rows_with = |separator| {
         let mut rows = table::rows(text, separator);
         rows.retain(|it| !it.cell(0).starts_with("# ") && !it.cell(0).starts_with("sep="));
-        let split = || rows.iter().filter(|it| it.cells.len() > 1);
-        let fit = Some((split().filter(|it| names.occur_in(it)).count(), split().count()));
-        if fit > best_fit {
-            (best, best_fit) = (rows, fit);
-        }
-    }
-    best
+        rows
+    };
+    let fit = |rows: &Vec<Row>| {
+        let divided: Vec<&Row> = rows.iter().filter(|it| it.cells.len() > 1).collect();
+        let with_student = divided.iter().filter(|it| it.cells.iter().any(|cell| names.has(cell)));
+        Reverse((with_student.count(), divided.len()))
+    };
+    // Among equals, `min_by_key` takes the first.
+    table::SEPARATORS.into_iter().map(rows_with).min_by_key(fit).unwrap_or_default()
 }
 
-/// Counts the rows above the header. Without a header, only a title counts: a single cell that can't
-/// be a student with days.
-fn rows_above_table(rows: &[Row], names: &Names) -> usize {
-    let first_student = rows.iter().position(|it| names.occur_in(it));
-    let above = &rows[..first_student.unwrap_or(rows.len())];
-    if let Some(header) = above.iter().position(is_header) {
-        return header;
-    }
-    if first_student.is_none() {
+/// Whether a row has nothing that could change a grade: no student, no number in a cell of its own,
+/// and no word for something other than days late.
+fn may_be_caption(row: &Row, names: &Names) -> bool {
+    let text = row.cells.join(" ").to_lowercase();
+    let has_number = row.cells.iter().any(|it| table::hundredths(it).is_ok());
+    let has_other_unit = SMALLER_UNITS.iter().any(|it| text.contains(it))
+        || ["week", "left", "remaining"].iter().any(|it| text.contains(it));
+    !has_number && !has_other_unit && !names.occur_in(&text)
+}
+
+/// Counts the rows above the table, such as the name of the course or the date of an export.
+fn count_captions(rows: &[Row], names: &Names) -> usize {
+    let count = rows.iter().take_while(|it| may_be_caption(it, names)).count();
+    if count == rows.len() {
         return 0;
     }
-    let is_title = |row: &&Row| {
-        let cells: Vec<&str> = row.cells.iter().map(|it| it.trim()).collect();
-        let filled = cells.iter().filter(|it| !it.is_empty()).count();
-        filled == 1 && !cells.concat().ends_with(|it: char| it.is_ascii_digit())
-    };
-    above.iter().take_while(is_title).count()
+    let Some(header) = rows[..=count].iter().rposition(is_header) else { return count };
+    // `Late days,` is a header only above students in the second column.
+    let has_one_title = rows[header].cells[1..].concat().trim().is_empty();
+    if header < count && has_one_title && !rows[count..].iter().any(|it| names.has(it.cell(1))) {
+        return count;
+    }
+    header
 }
 
 /// Removes the empty columns on the left.
@@ -246,6 +282,28 @@ mod tests {
         for (folder, typed) in [("Jose\u{301}", "José,1"), ("José", "Jose\u{301},1")] {
             assert_eq!(parse(typed, &[vec![folder.into()]]), Ok(vec![Some(Late::Days(1))]));
         }
+        let both = [vec!["Jose\u{301}".to_string()], vec!["José".to_string()]];
+        assert_eq!(parse("José,1", &both), Ok(vec![None, Some(Late::Days(1))]));
+    }
+
+    #[test]
+    fn no_row_that_could_change_a_grade_is_skipped() {
+        let names = [vec!["bo".to_string()], vec!["cy".to_string()]];
+        for above in [
+            "Hours late",
+            "Hours late,",
+            "student;hours late",
+            "Late days left",
+            "cy 3 days",
+            "Cy: two",
+            "cy，３",
+            "\"cy,3,ill\"",
+            "cy;3\nstudent,days",
+            "cyy,3\nstudent,days",
+        ] {
+            let error = parse(&format!("{above}\nbo,1"), &names).unwrap_err();
+            assert!(error.starts_with("line 1"), "{above}: {error}");
+        }
     }
 
     #[test]
@@ -262,6 +320,9 @@ mod tests {
             "Late days,\n,\n1,2\nbo,0",
             "Lab 2, late days\nLee, Ann_1;2\nbo;0",
             "Exported,2026-01-31\nstudent,days\n1,2\nbo,0",
+            "Late days for lab 2\n1,2\nbo,0",
+            "Report,Late days\nExported on,Monday\nstudent,days\n1,2\nbo,0",
+            "days,\n2,1\n0,bo",
             ",1,2\n,bo,0",
             "Report,,\n,student,days\n,1,2\n,bo,0",
             "Lee,\u{a0}Ann_1;2\nbo;0",
@@ -277,7 +338,7 @@ mod tests {
             ("cy 1\nbo,1", "line 1 must have two cells"),
             ("cy\nbo,1", "line 1 must have two cells"),
             ("bob,1\nbo,1", "line 1: 0 submissions are named `bob`"),
-            ("student,days\n,2", "line 2 has days, but no student"),
+            ("student,days\n,2", "line 2 has no student"),
             ("#N/A,1", "line 1: 0 submissions are named `#N/A`"),
             ("bo,two", "line 1: `two` isn't a number"),
         ] {

@@ -124,7 +124,7 @@ impl Columns {
             }
         }
         let grade = choose(header, &assignments, wanted)?;
-        let maximum = points_possible(rows, name, id, grade).ok_or(
+        let maximum = restore_points_possible(rows, name, id, grade).ok_or(
             "there is no row `Points Possible`: export the gradebook again, and don't edit it",
         )?;
         // Canvas expects the student's columns first, from the name to the section.
@@ -186,9 +186,14 @@ impl Columns {
     }
 }
 
-/// Returns the grade in Canvas's row `Points Possible`. If the column of names is empty, that is the
-/// only row above the students that has a number. It then gets its name back, for the import.
-fn points_possible(rows: &mut [Row], name: usize, id: usize, grade: usize) -> Option<String> {
+/// Returns the grade in Canvas's row `Points Possible`. If the column of names is empty, it is the
+/// only row above the students that has a number, and gets its name back for the import.
+fn restore_points_possible(
+    rows: &mut [Row],
+    name: usize,
+    id: usize,
+    grade: usize,
+) -> Option<String> {
     const NAME: &str = "Points Possible";
     if let Some(row) = rows.iter().find(|it| it.cell(name).eq_ignore_ascii_case(NAME)) {
         return Some(row.cell(grade).into());
