@@ -67,6 +67,22 @@ fn a_failure_shrinks_and_its_file_replays() {
     assert_eq!(run(&Case::from_json(&text).unwrap()).failure, Some(failure));
 }
 
+/// Redis gives the same replies. The stalls leave the oracle unsure about the clocks.
+#[test]
+fn a_time_in_the_past_deletes_a_key_within_a_transaction() {
+    let case = r#"{
+        "seed": 5, "groups": 1, "joined": 1, "servers": 1, "network": "reliable",
+        "fault_phase_ms": 3000, "faults": [], "changes": [],
+        "limits": {"max_data": null, "max_input": null, "log_limit": null, "sessions": null},
+        "streams": {"cuts": 0, "stalls": 10, "breaks": 0},
+        "clients": [[
+            {"at_ms": 900, "commands": ["SET a 1"]},
+            {"at_ms": 1000, "commands": ["MULTI", "GETEX a EXAT 1799999000", "GET a", "EXEC"]}
+        ]]
+    }"#;
+    assert_eq!(run(&Case::from_json(case).unwrap()).failure, None);
+}
+
 #[test]
 fn a_file_has_the_whole_case() {
     let failure = redis::Failure { property: "answer", facts: String::new() };

@@ -87,13 +87,17 @@ impl Call {
         self.state.entries.get(key)?.deadline
     }
 
-    pub(super) fn expiry(&self, unit: Unit, time: &[u8]) -> Result<Expiry, &'static str> {
+    pub(super) fn expiry(&mut self, unit: Unit, time: &[u8]) -> Result<Expiry, &'static str> {
         let Span { from, to, timing } = self.span;
         let time = integer(time)?.checked_mul(unit.millis).ok_or(INVALID)?;
         let earliest = time.checked_add(if unit.is_absolute { 0 } else { from }).ok_or(INVALID)?;
         // A leader takes the earliest time that may be right.
         let error = if unit.is_absolute { timing.clock_error.unwrap_or(MAX_ERROR) } else { 0 };
         if earliest.saturating_add(error) <= from {
+            return Ok(Expiry::Over);
+        }
+        // A time in the past deletes the key at once, also for the rest of a transaction.
+        if unit.is_absolute && earliest <= to && self.choose() {
             return Ok(Expiry::Over);
         }
         let longest = (earliest - from).saturating_add(error + ROUNDING);
@@ -103,7 +107,11 @@ impl Call {
         Ok(Expiry::At(Deadline { earliest, latest, longest }))
     }
 
-    pub(super) fn positive_expiry(&self, unit: Unit, time: &[u8]) -> Result<Expiry, &'static str> {
+    pub(super) fn positive_expiry(
+        &mut self,
+        unit: Unit,
+        time: &[u8],
+    ) -> Result<Expiry, &'static str> {
         if integer(time)? > 0 { self.expiry(unit, time) } else { Err(INVALID) }
     }
 

@@ -78,7 +78,11 @@ fn unlock(call: &mut Call, words: &[Bytes]) -> Done {
 }
 
 fn refresh(call: &mut Call, words: &[Bytes]) -> Done {
-    Ok((is_held(call, words) && call.expire(&words[3], call.expiry(PX, &words[5])?)).into())
+    if !is_held(call, words) {
+        return Ok(false.into());
+    }
+    let expiry = call.expiry(PX, &words[5])?;
+    Ok(call.expire(&words[3], expiry).into())
 }
 
 fn extend(call: &mut Call, words: &[Bytes]) -> Done {
