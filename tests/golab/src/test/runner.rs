@@ -168,7 +168,7 @@ impl<'a> Runner<'a> {
         let is_wanted = self.arguments.verbose || job.is_trial;
         Ok(Some(Run {
             verdict,
-            fingerprint: digest(printed.as_bytes()),
+            fingerprint: verdict::fingerprint(&printed),
             printed: if is_wanted { printed } else { String::new() },
             simulated: Duration::from_nanos(ended.progress.time.saturating_sub(EPOCH)),
             cpu: ended.cpu,

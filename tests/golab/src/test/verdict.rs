@@ -1,6 +1,7 @@
 //! Reads what a run has printed: whether it has passed, and why not.
 
 use crate::stacks;
+use harness::monitor::digest;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
@@ -89,6 +90,16 @@ fn split(printed: &str) -> (&str, &str, &str) {
 pub(super) fn without_stacks(printed: &str) -> String {
     let (before, _, after) = split(printed);
     [before, stacks::before_stacks(after)].concat()
+}
+
+/// Hashes an output without the pointers in it, which depend on the size of the environment.
+pub(super) fn fingerprint(printed: &str) -> u64 {
+    let mut pieces = printed.split("0x");
+    let mut text = pieces.next().unwrap_or_default().to_string();
+    for piece in pieces {
+        text += piece.trim_start_matches(|it: char| it.is_ascii_hexdigit());
+    }
+    digest(text.as_bytes())
 }
 
 fn explain(test: &str, printed: &str, end: End, sources: &Path) -> Failure {

@@ -34,6 +34,23 @@ fn failure_after(file: &str, old: &str, new: &str) -> Result<String, String> {
 }
 
 #[test]
+fn a_printed_pointer_changes_no_fingerprint() {
+    let course = or_skip!(copy_of_course());
+    add(
+        &course,
+        "raft/pointer.go",
+        "package raft\nimport \"log\"\nfunc init() { log.Print(new(int)) }",
+    );
+    let fingerprint = |padding: &str| {
+        let arguments = "test raft -run Basic -seed 0 -json results.json";
+        golab(course.path(), &[("PADDING", padding)], arguments, 0);
+        let results = fs::read_to_string(course.path().join("results.json")).unwrap();
+        results.lines().find(|it| it.contains("fingerprint")).unwrap().to_string()
+    };
+    assert_eq!(fingerprint(""), fingerprint(&"x".repeat(100_000)));
+}
+
+#[test]
 fn runs_repeat_with_any_number_of_jobs_and_with_printing() {
     let course = or_skip!(course());
     let run = |debug, jobs| {
