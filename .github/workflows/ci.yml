@@ -27,7 +27,7 @@ jobs:
     # The scripts install Debian's packages as root, and `torture` mounts loop devices.
     container:
       # Each Rust has new lints.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /dev:/dev
     timeout-minutes: 180
     steps:
@@ -39,7 +39,7 @@ jobs:
       - run: apt-get update && apt-get install --yes python3-pip python3-venv
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

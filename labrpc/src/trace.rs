@@ -402,14 +402,14 @@ impl Fingerprint {
 
     /// Adds bytes and their length to the hash.
     pub fn bytes(&mut self, bytes: &[u8]) {
-        let mut chunks = bytes.chunks_exact(16);
-        for chunk in &mut chunks {
+        let (chunks, rest) = bytes.as_chunks::<16>();
+        for chunk in chunks {
             let word =
                 |at: usize| u64::from_le_bytes(chunk[at..at + 8].try_into().expect("eight bytes"));
             self.0 = fold(self.0 ^ word(0), ODD ^ word(8)).wrapping_add(word(0).rotate_left(32));
         }
         let mut tail = [0; 16];
-        tail[..chunks.remainder().len()].copy_from_slice(chunks.remainder());
+        tail[..rest.len()].copy_from_slice(rest);
         let (low, high) = tail.split_at(8);
         self.word(u64::from_le_bytes(low.try_into().expect("eight bytes")));
         self.word(u64::from_le_bytes(high.try_into().expect("eight bytes")));

@@ -266,7 +266,7 @@ impl Peers {
 
     /// Returns where a server is, for the log.
     pub(crate) fn place(&self, server: u16) -> String {
-        self.outgoing.get(&server.into()).map(Outgoing::place).unwrap_or_default()
+        self.outgoing.get(&server.into()).map_or_default(Outgoing::place)
     }
 
     fn connect_soon(&mut self, server: u16) {

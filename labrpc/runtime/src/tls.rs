@@ -118,7 +118,7 @@ impl Configs {
     /// Adds the authorities that the folder has got. The earlier ones count until a restart,
     /// because other servers may still show their earlier certificates.
     fn add_authorities(&mut self, folder: &Path) {
-        let mut roots = read_authority(folder).map(|it| it.roots.clone()).unwrap_or_default();
+        let mut roots = read_authority(folder).map_or_default(|it| it.roots.clone());
         roots.retain(|it| !self.authority.roots.contains(it));
         if roots.is_empty() {
             return;
@@ -338,6 +338,7 @@ pub(crate) fn explain(error: &Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     /// Lets a client that knows only TLS 1.2 open a connection, and returns what the server says.
     fn connect_with_tls_1_2(folder: &Path, mut server: Connection) -> Result<(), Error> {
@@ -398,6 +399,6 @@ mod tests {
         let connect = |server: io::Result<_>| connect_with_tls_1_2(folder.path(), server.unwrap());
         assert_eq!(connect(certificates.accept_client()), Ok(()));
         let refused = connect(certificates.accept_server()).unwrap_err();
-        assert!(matches!(refused, Error::PeerIncompatible(_)), "{refused}");
+        assert_matches!(refused, Error::PeerIncompatible(_), "{refused}");
     }
 }

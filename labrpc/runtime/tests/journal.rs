@@ -22,7 +22,7 @@ fn child() {
     let Ok(folder) = std::env::var(FOLDER) else { return };
     // If the journal hangs, this closes the pipe, so the test that reads it fails.
     std::thread::spawn(|| {
-        std::thread::sleep(Duration::from_secs(6 * 60));
+        std::thread::sleep(Duration::from_mins(6));
         std::process::exit(1);
     });
     let mut journal = Journal::open(Path::new(&folder), OPTIONS).unwrap();

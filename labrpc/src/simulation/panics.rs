@@ -21,7 +21,7 @@ pub(super) fn catch(is_quiet: bool, work: &mut dyn FnMut()) -> Result<(), Panic>
     HOOK.call_once(|| {
         let usual = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            let place = info.location().map(ToString::to_string).unwrap_or_default();
+            let place = info.location().map_or_default(ToString::to_string);
             // A thread that is ending has no variables.
             let _ = PLACE.try_with(|it| it.set(place));
             if !IS_QUIET.get() || cfg!(panic = "abort") {

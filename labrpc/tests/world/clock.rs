@@ -4,6 +4,7 @@ use crate::test_node::{
     TestNode, ask, at_ms, exactly, ms, received, run_to, set_timer, test_nodes, wake_ups,
 };
 use labrpc::{Instant, Network, NotReached, SimTime, Trace, World};
+use std::assert_matches;
 use std::time::Duration;
 
 #[test]
@@ -175,7 +176,7 @@ fn a_busy_node_that_always_wakes_up_immediately_halts_the_world_too() {
     world.set_service_time(a, ms(5));
     ask(&mut world, b, a, 1);
     world.poke(a, |process, _| (process.timer, process.keeps_timer) = (Some(at_ms(7)), true));
-    assert!(matches!(world.run_until(ms(100), |_| false), Err(NotReached::Halted(_))));
+    assert_matches!(world.run_until(ms(100), |_| false), Err(NotReached::Halted(_)));
     assert!(world.halted().unwrap().starts_with("n0 woke up 1000 times at 10.0"));
 }
 

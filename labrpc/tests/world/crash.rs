@@ -7,6 +7,7 @@ use Msg::{Answer, Ask};
 use labrpc::{
     CrashPoint, Disk, DiskLost, Event, Network, NodeId, Persister, Rng, Trace, World, Writes,
 };
+use std::assert_matches;
 
 /// Sends a request to a node, and crashes the node in the step in which it writes three records and
 /// replies. Returns how many of the records survive, and whether the reply arrives.
@@ -82,7 +83,7 @@ fn the_process_sees_all_of_its_own_writes_before_it_crashes() {
     assert!(
         matches!(events[events.len() - 2], Event::Note { what, .. } if what == "before the crash")
     );
-    assert!(matches!(events[events.len() - 1], Event::Crash { point } if point == "Undone"));
+    assert_matches!(events[events.len() - 1], Event::Crash { point } if point == "Undone");
 }
 
 #[test]

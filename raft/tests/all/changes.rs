@@ -10,6 +10,7 @@ use raft::{
     Applied, Change, ChangeError, Config, Consensus, Index, LogId, Members, Message, Raft, ReadId,
     Term, View,
 };
+use std::assert_matches;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -198,7 +199,7 @@ impl Cluster {
             && let Some((_, last, state)) = Raft::snapshot_in(message)
         {
             assert_eq!(self.committed[last.index.get() as usize - 1].0, *last, "shown snapshot");
-            assert!(matches!(&state[..], b"" | b"fetched"), "shown state: {state:?}");
+            assert_matches!(&state[..], b"" | b"fetched", "shown state: {state:?}");
             *state = b"fetched".into();
         }
     }

@@ -19,6 +19,7 @@ use proptest::prelude::*;
 use raft::Term;
 use shardkv::{Clerk, Failure, Group, MasterServer, Message, Store, StoreOp, StoreReply};
 use shardmaster::{Config, ConfigNum, Gid, Master, Shard};
+use std::assert_matches;
 use std::time::Duration;
 use support::{one_of, properties};
 
@@ -281,7 +282,7 @@ impl TestServer {
             match &message {
                 Message::Store(ClientMessage::Reply(_)) => continue,
                 Message::Store(ClientMessage::Request(it)) => {
-                    assert!(matches!(it.op, StoreOp::Install { .. }), "{it:?}");
+                    assert_matches!(it.op, StoreOp::Install { .. }, "{it:?}");
                 }
                 _ => {}
             }

@@ -7,6 +7,7 @@ use labrpc::{Context, Instant, NodeId, Persister};
 use raft::{
     Applied, Config, Consensus, Index, LogId, Message, NotLeader, Raft, Status, Term, View,
 };
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -36,7 +37,7 @@ fn report<C: Explorable>(bounds: Bounds) -> Report {
 /// Checks that the Raft of this workspace is correct within `bounds`, and returns the number of states.
 fn states(bounds: Bounds) -> usize {
     let Report { verdict, progress, .. } = report::<Raft>(bounds);
-    assert!(matches!(verdict, Verdict::Holds), "{bounds}: {verdict:?}");
+    assert_matches!(verdict, Verdict::Holds, "{bounds}: {verdict:?}");
     progress.states
 }
 
@@ -89,7 +90,7 @@ fn the_number_of_states_agrees_with_another_engine() {
 #[test]
 fn too_many_states_leave_the_search_undecided() {
     let report = explore::<Raft>(SMALL, 50, &mut |_| {}).expect("the servers start");
-    assert!(matches!(report.verdict, Verdict::Undecided), "{report:?}");
+    assert_matches!(report.verdict, Verdict::Undecided, "{report:?}");
 }
 
 /// The server loses its vote when it restarts.
@@ -242,7 +243,7 @@ fn each_flaw_violates_its_property() {
 
 #[test]
 fn a_crash_can_interrupt_a_step_between_two_writes() {
-    assert!(matches!(report::<Broken<WRITES_INVALID_STATE>>(SMALL).verdict, Verdict::Holds));
+    assert_matches!(report::<Broken<WRITES_INVALID_STATE>>(SMALL).verdict, Verdict::Holds);
     let found = counterexample::<Broken<WRITES_INVALID_STATE>>(Bounds { crashes: 1, ..SMALL });
     assert_eq!((&*found.failure.property, found.steps.len()), ("panic", 1), "{found}");
     assert!(found.to_string().contains("n0   crashes after write 2 of this step"), "{found}");
@@ -252,7 +253,7 @@ fn a_crash_can_interrupt_a_step_between_two_writes() {
 fn a_crash_can_interrupt_a_restart() {
     let bounds = Bounds { commands: 0, ..SMALL };
     let once = Bounds { crashes: 1, ..bounds };
-    assert!(matches!(report::<Broken<REPAIRS_BADLY>>(once).verdict, Verdict::Holds));
+    assert_matches!(report::<Broken<REPAIRS_BADLY>>(once).verdict, Verdict::Holds);
     let found = counterexample::<Broken<REPAIRS_BADLY>>(Bounds { crashes: 2, ..bounds });
     assert_eq!((&*found.failure.property, found.steps.len()), ("panic", 2), "{found}");
     assert!(found.to_string().contains("crashes after write 1 of this step"), "{found}");

@@ -142,7 +142,7 @@ pub(crate) fn calls_in(function: &str, printed: &str, sources: &Path) -> String 
     let end = format!(": {function}");
     let all = goroutines(printed, sources);
     let found = all.iter().find(|it| it.calls.iter().any(|call| call.ends_with(&end)));
-    found.map(|it| indented(&it.calls)).unwrap_or_default()
+    found.map_or_default(|it| indented(&it.calls))
 }
 
 /// Says which function that makes a server or a clerk is blocked, and where.

@@ -93,8 +93,8 @@ fn grade(arguments: &Arguments) -> Result<bool, String> {
         names.len(),
         rules.seeds.visible(),
         rules.seeds.hidden(),
-        rules.parts.titles().map(|it| format!(", parts: {it}")).unwrap_or_default(),
-        assignment.scoring.safety_cap.map(|it| format!(", safety cap: {it}%")).unwrap_or_default(),
+        rules.parts.titles().map_or_default(|it| format!(", parts: {it}")),
+        assignment.scoring.safety_cap.map_or_default(|it| format!(", safety cap: {it}%")),
     );
     let batch = Batch {
         arguments,

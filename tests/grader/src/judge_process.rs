@@ -122,7 +122,7 @@ fn shorten(lines: impl Iterator<Item = String>) -> String {
     for line in lines.filter(|line| !line.is_empty()) {
         let room = MAX_SHOWN - text.len().min(MAX_SHOWN);
         if line.len() > room {
-            let end = (0..=room).rev().find(|at| line.is_char_boundary(*at)).unwrap_or(0);
+            let end = line.floor_char_boundary(room);
             return text + &line[..end] + "…\n";
         }
         text += &line;

@@ -28,7 +28,7 @@ use std::time::Duration;
 use toolchain::Toolchain;
 
 /// The wall-clock time for compiling all crates of a submission together.
-pub const COMPILE_TIME: Duration = Duration::from_secs(900);
+pub const COMPILE_TIME: Duration = Duration::from_mins(15);
 
 /// The wall-clock time for compiling the code that all submissions share.
 const BASE_TIME: Duration = Duration::from_secs(3600);

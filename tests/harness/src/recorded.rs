@@ -438,7 +438,7 @@ fn add_step<M: Wire>(life: &mut Life<M>, step: Step<M>, state: Option<(State, Op
     let deliver = |from| Event::Deliver {
         from,
         sent: SimTime::ZERO, // `Timeline` finds it
-        message: message.as_ref().map(|it| format!("{it:?}")).unwrap_or_default(),
+        message: message.as_ref().map_or_default(|it| format!("{it:?}")),
     };
     let mut received = None;
     let event = match input {

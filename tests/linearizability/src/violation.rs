@@ -182,9 +182,7 @@ impl Violation {
              longest valid order leads to the state {}{}",
             sentence(model, history, blocked),
             literal(&model.describe_state(&state)),
-            writer
-                .map(|place| format!(", after {}", sentence(model, history, place)))
-                .unwrap_or_default(),
+            writer.map_or_default(|place| format!(", after {}", sentence(model, history, place))),
         );
         let witnesses = writer.into_iter().chain(rivals).take(WITNESSES).collect();
         Self::new(model, history, (reason, explanation), (blocked, witnesses), order)

@@ -232,7 +232,7 @@ fn cells(bug: &Bug, finding: &Finding) -> String {
         .map_or(format!("`{}`", caught.by), |seed| format!("{}, seed {seed}", caught.by));
     let property = &caught.property;
     let property = if caught.is_expected { property.clone() } else { format!("({property})") };
-    format!("{by} | {property} | {}", caught.cpu.map(seconds).unwrap_or_default())
+    format!("{by} | {property} | {}", caught.cpu.map_or_default(seconds))
 }
 
 fn sentence(bug: &Bug, finding: &Finding) -> String {
@@ -247,9 +247,9 @@ fn sentence(bug: &Bug, finding: &Finding) -> String {
         (None, true) => "caught by",
         (None, false) => "NOT AS EXPECTED:",
     };
-    let seed = caught.seed.map(|seed| format!(", seed {seed}")).unwrap_or_default();
+    let seed = caught.seed.map_or_default(|seed| format!(", seed {seed}"));
     let facts = if caught.is_expected { String::new() } else { format!(": {}", caught.facts) };
     let (by, property) = (&caught.by, &caught.property);
-    let after = caught.cpu.map(|cpu| format!(" after {} CPU s", seconds(cpu))).unwrap_or_default();
+    let after = caught.cpu.map_or_default(|cpu| format!(" after {} CPU s", seconds(cpu)));
     format!("{verdict} {by}{seed} ({property}){after}{facts}")
 }

@@ -292,6 +292,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[cfg(unix)] // Elsewhere, CPU time isn't limited.
     #[test]
@@ -311,7 +312,7 @@ mod tests {
             tree.test_packages(&["it"], &[], limits).unwrap()
         };
         assert_eq!(test("", TEST_LIMITS), PackageTests::Pass);
-        assert!(matches!(test("wrong()", TEST_LIMITS), PackageTests::NotBuilt(_)));
+        assert_matches!(test("wrong()", TEST_LIMITS), PackageTests::NotBuilt(_));
         let (second, timeout) = (Duration::from_secs(1), "timeout or crash".to_string());
         let busy = test("loop {}", Limits { cpu: second, ..TEST_LIMITS });
         let blocked = test("loop { std::thread::park() }", Limits { real: second, ..TEST_LIMITS });

@@ -125,7 +125,7 @@ impl Run {
         let replica = node.replica().expect("the reference shows its Raft");
         let (status, view) =
             (replica.status(), replica.view().expect("the reference shows its state"));
-        let memory = raft.as_ref().map(memory_of).unwrap_or_default();
+        let memory = raft.as_ref().map_or_default(memory_of);
         let role = match &memory[1] {
             _ if copy.is_some() => "down",
             _ if status.is_leader => "leader",

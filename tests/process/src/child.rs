@@ -314,6 +314,7 @@ fn end(status: ExitStatus) -> End {
 #[cfg(all(test, unix))]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     /// Tests run on busy machines too, so the real time is limited by far more than the CPU time.
     const LIMITS: Limits =
@@ -406,6 +407,6 @@ mod tests {
             out: None,
             err: folder.path().join("err"),
         };
-        assert!(matches!(program.run(LIMITS), Ok(End::Exited(126 | 127)) | Err(_)));
+        assert_matches!(program.run(LIMITS), Ok(End::Exited(126 | 127)) | Err(_));
     }
 }

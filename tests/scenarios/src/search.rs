@@ -175,7 +175,7 @@ impl Run {
             }
         };
         let content = lab.world(|world| world.read_held(message));
-        let content = content.map(|it| format!("{it:?}")).unwrap_or_default();
+        let content = content.map_or_default(|it| format!("{it:?}"));
         let detail = format!("a message from {from} to {to} {what}: {content}");
         let event = Event::Note { what: DEVIATION.into(), detail };
         let number = lab.simulation().world().events();

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 /// The longest wait. It exceeds each `--wait` that a test gives to a program, so that the program
 /// reports its own timeout first.
-pub const LIMIT: Duration = Duration::from_secs(6 * 60);
+pub const LIMIT: Duration = Duration::from_mins(6);
 
 /// The longest wait for a program that compiles or computes for minutes.
-const LONG_LIMIT: Duration = Duration::from_secs(2 * 60 * 60);
+const LONG_LIMIT: Duration = Duration::from_hours(2);
 
 const PAUSE: Duration = Duration::from_millis(5);
 

@@ -239,7 +239,7 @@ impl<'a> Page<'a> {
     /// of a failure opens at the first mark. Ignores marks of operations that don't exist.
     pub fn html_with_marks(&self, marks: &[Mark]) -> String {
         let data = serde_json::to_string(&Data::of(self, marks)).expect("the data is valid JSON");
-        let seed = self.seed.map(|seed| format!(", seed {seed}")).unwrap_or_default();
+        let seed = self.seed.map_or_default(|seed| format!(", seed {seed}"));
         let title = self.title.clone() + &seed;
         let parts = [
             ("{{title}}", title.replace('&', "&amp;").replace('<', "&lt;")),

@@ -170,7 +170,11 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
         raft.turn_off_removal_notices();
         let mut server = Self {
             raft,
-            trial: config.part_bytes.map(|_| TrialLoad::new(&service)).unwrap_or_default(),
+            trial: if config.part_bytes.is_some() {
+                TrialLoad::new(&service)
+            } else {
+                TrialLoad::default()
+            },
             service: service.into(),
             config,
             applied: Index::BEFORE_FIRST,

@@ -338,6 +338,7 @@ pub(crate) fn server_address(mut address: SocketAddr) -> Result<SocketAddr, Addr
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     /// Each server has a name and an address, or none that is known.
     fn hosts<'a>(servers: &[(&'a str, &str)]) -> Vec<Host<'a>> {
@@ -439,7 +440,7 @@ mod tests {
             [(vec![("db1:7001", ""), other], false), (vec![("db1:7001", "")], true)]
         {
             let error = listen(&servers, has_certificates).unwrap_err();
-            assert!(matches!(error, AddressError::NotFound { .. }), "{error}");
+            assert_matches!(error, AddressError::NotFound { .. }, "{error}");
         }
     }
 }

@@ -140,7 +140,7 @@ impl Latencies {
     fn add(&mut self, requests: usize, time: Duration) {
         // The limits are powers of two, so the number of bits is the index of the bucket.
         let excess = (time.as_micros() as u64).saturating_sub(1) / 64;
-        let bucket = (u64::BITS - excess.leading_zeros()) as usize;
+        let bucket = excess.bit_width() as usize;
         self.buckets[bucket.min(self.buckets.len() - 1)] += requests as u64;
         self.total += time * requests as u32;
     }

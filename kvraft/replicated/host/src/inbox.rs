@@ -51,8 +51,7 @@ impl<T> Inbox<T> {
     pub fn permit(&self, bytes: usize) -> Option<Permit> {
         let own = bytes.max(MIN_BYTES);
         let add = |all| Some(all + own).filter(|all| *all <= MAX_BYTES);
-        #[allow(deprecated, reason = "its new name, `try_update`, needs Rust 1.95")]
-        if self.bytes.fetch_update(Relaxed, Relaxed, add).is_err() {
+        if self.bytes.try_update(Relaxed, Relaxed, add).is_err() {
             self.refused.fetch_add(1, Relaxed);
             return None;
         }
@@ -81,7 +80,7 @@ impl<T> Inbox<T> {
 
     /// Removes and returns all requests, the oldest first.
     pub fn take(&self) -> Vec<T> {
-        lock(&self.requests).as_mut().map(mem::take).unwrap_or_default()
+        lock(&self.requests).as_mut().map_or_default(mem::take)
     }
 
     /// Returns whether no request is queued.

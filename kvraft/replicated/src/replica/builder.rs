@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// A longer timeout means "never", and would overflow the clock.
-pub(crate) const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
+pub(crate) const MAX_TIMEOUT: Duration = Duration::from_hours(365 * 24);
 
 /// The options of a server: see [`Replica::builder`].
 #[must_use = "`start` starts the server"]

@@ -133,7 +133,7 @@ impl Comparison {
         let Report { run, level, wants_format_2, initial, mut states, replies, shapes } = report;
         states.truncate(MAX_STATES);
         let known = self.peers.remove(&from).filter(|peer| peer.run == run);
-        let (ahead, dissents) = known.map(|it| (it.ahead, it.dissents)).unwrap_or_default();
+        let (ahead, dissents) = known.map_or_default(|it| (it.ahead, it.dissents));
         let mut peer =
             Peer { run, level, heard_at: now, wants_format_2, states, ahead, shapes, dissents };
         if let (Some(digest), Some(own)) = (initial, own_initial)

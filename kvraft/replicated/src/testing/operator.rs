@@ -147,7 +147,7 @@ impl Operator {
         }
         let asked = NodeId::new(self.rng.below(self.installed.len() as u64) as u16);
         if replacement.is_added {
-            let members = server_of(world, asked).map(|it| it.status().members).unwrap_or_default();
+            let members = server_of(world, asked).map_or_default(|it| it.status().members);
             if !members.is_empty() && members.iter().all(|it| it.id != old.index() + 1) {
                 totals.replacements += 1;
                 self.install(world, old, None);

@@ -5,6 +5,7 @@ use crate::flags::Content;
 use replicated::client::{self, ErrorKind};
 use replicated::{Admin, At, Builder, Clerk, Client, Machine, Queryable, Replica};
 use serde::{Deserialize, Serialize};
+use std::assert_matches;
 use std::fmt::Debug;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -275,5 +276,5 @@ fn a_client_neither_sends_nor_gets_a_value_that_serde_changes() {
     let error = client.call(Content::Text("a".into())).wait().unwrap_err();
     assert!(error.kind() == ErrorKind::BadReply && error.may_be_done(), "{error}");
     let result = server.call(Content::Text("a".into())).wait();
-    assert!(matches!(result, Err(replicated::Error::BadReply(_))), "{result:?}");
+    assert_matches!(result, Err(replicated::Error::BadReply(_)), "{result:?}");
 }

@@ -8,6 +8,7 @@ use labrpc::Rng;
 use replicated::{At, Error, Machine, Replica, Table};
 use rustix::process::{Resource, Rlimit, Uid, getrlimit, getuid, setrlimit};
 use serde::{Deserialize, Serialize};
+use std::assert_matches;
 use std::fs::File;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -121,7 +122,7 @@ fn goes_on_serving(begin: fn() -> Shortage, cause: &str) {
     }
     logs::line_with(cause);
     let backup = servers[0].backup(cluster.path(9)).wait();
-    assert!(matches!(&backup, Err(Error::Backup(why)) if why.contains(cause)), "{backup:?}");
+    assert_matches!(&backup, Err(Error::Backup(why)) if why.contains(cause), "{backup:?}");
     assert_eq!(logs::all().iter().filter(|it| it.contains(cause)).count(), 1, "{:?}", logs::all());
     drop(shortage);
     get(servers[0].backup(cluster.path(9)));

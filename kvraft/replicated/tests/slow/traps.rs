@@ -7,6 +7,7 @@ use crate::till::{self, First, Till};
 use replicated::{Admin, At, Builder, Error, Machine, Replica, ServerErrorKind};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
+use std::assert_matches;
 use std::net::TcpListener;
 use std::time::Duration;
 
@@ -174,8 +175,8 @@ fn a_state_that_comes_back_as_another_is_not_saved_or_copied() {
     get(server.call(Op::BytesInState));
     let why = get(server.wait_for_status(|it| it.snapshot_error.clone()));
     assert!(why.contains(r#"`files[7]` is b"a" before, and "a" afterwards"#), "{why}");
-    assert!(matches!(server.view().wait(), Err(Error::BadState(_))));
-    assert!(matches!(server.backup(cluster.path(9)).wait(), Err(Error::BadState(_))));
+    assert_matches!(server.view().wait(), Err(Error::BadState(_)));
+    assert_matches!(server.backup(cluster.path(9)).wait(), Err(Error::BadState(_)));
     let state = get(server.read(Flags::clone));
     drop(server);
     let as_initial = cluster.builder(1).start(state.clone()).unwrap_err();

@@ -19,7 +19,7 @@ fn word(text: &str) -> Bytes {
     for piece in pieces {
         match piece.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
             Some(byte) => bytes.extend([byte].into_iter().chain(piece[2..].bytes())),
-            None => bytes.extend([b'%'].into_iter().chain(piece.bytes())),
+            None => bytes.extend("%".bytes().chain(piece.bytes())),
         }
     }
     bytes.extend_from_slice(&b".".repeat(usize::saturating_sub(size, bytes.len())));

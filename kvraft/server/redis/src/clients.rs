@@ -94,8 +94,8 @@ impl Client {
             Some(LastCommand { name, .. }) => (*name).into(),
             None => "NULL".into(),
         };
-        let address = self.address.map(|it| it.to_string()).unwrap_or_default();
-        let local = self.local_address.map(|it| it.to_string()).unwrap_or_default();
+        let address = self.address.map_or_default(|it| it.to_string());
+        let local = self.local_address.map_or_default(|it| it.to_string());
         let [name, library, version] =
             [&self.name, &self.library[0], &self.library[1]].map(|it| String::from_utf8_lossy(it));
         // This server lacks the buffers with the size 0, but redis-py fails without their fields.

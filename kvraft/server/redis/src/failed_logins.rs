@@ -122,8 +122,8 @@ impl FailedLogins {
     }
 
     fn log(&mut self, address: Option<IpAddr>, user: Option<&str>, now: Instant) {
-        let from = address.map(|it| format!(" from {it}")).unwrap_or_default();
-        let user = user.map(|it| format!(" as {it}")).unwrap_or_default();
+        let from = address.map_or_default(|it| format!(" from {it}"));
+        let user = user.map_or_default(|it| format!(" as {it}"));
         let others = match self.total - self.logged.map_or(0, |(_, total)| total) - 1 {
             0 => String::new(),
             count => format!(" ({count} more have failed since the last such line)"),

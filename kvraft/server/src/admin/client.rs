@@ -330,6 +330,7 @@ impl From<Failure> for NoReply {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use std::net::TcpListener;
     use std::thread;
 
@@ -377,8 +378,8 @@ mod tests {
         ];
         for answer in answers {
             let error = link_to_server_that_says(answer);
-            assert!(matches!(error, NoReply::Refusal(_)), "{}: {error:?}", answer.escape_ascii());
+            assert_matches!(error, NoReply::Refusal(_), "{}: {error:?}", answer.escape_ascii());
         }
-        assert!(matches!(link_to_server_that_says(b""), NoReply::Silence(_)));
+        assert_matches!(link_to_server_that_says(b""), NoReply::Silence(_));
     }
 }

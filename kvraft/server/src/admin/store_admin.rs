@@ -20,7 +20,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Longer timeouts are cut to this one, so that the deadline doesn't overflow.
-const MAX_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+const MAX_TIMEOUT: Duration = Duration::from_hours(10 * 365 * 24);
 
 /// The shortest timeout of a wait, which must be enough to ask all groups.
 const MIN_WAIT: Duration = Duration::from_secs(1);

@@ -63,7 +63,7 @@ pub(crate) fn run(arguments: &Certificates) -> Result<(), String> {
     print_line!("Copy these files from {folder} to a directory on each machine:")?;
     for (number, address) in &servers {
         let number = number + 1;
-        let place = address.as_ref().map(|it| format!("  ({it})")).unwrap_or_default();
+        let place = address.as_ref().map_or_default(|it| format!("  ({it})"));
         print_line!(
             "  server {number}  authority.crt server-{number}.crt server-{number}.key{place}"
         )?;

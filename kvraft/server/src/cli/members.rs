@@ -189,7 +189,7 @@ pub(crate) fn remove(Chosen { number, cluster }: &Chosen) -> Result<(), String> 
     let result = cluster.call(|| client.remove(*number));
     result.map_err(|why| format!("can't remove server {number}: {why}"))?;
     let removed = members.iter().find(|it| it.id == *number);
-    let place = removed.map(|it| format!(" at {}", it.address)).unwrap_or_default();
+    let place = removed.map_or_default(|it| format!(" at {}", it.address));
     print_line!(
         "Server {number}{place} is removed. Stop it and disable its service, and only then delete \
          its data directory."

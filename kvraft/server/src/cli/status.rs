@@ -327,7 +327,7 @@ fn report(cluster: &Cluster, arguments: &Status) -> u8 {
         status = if cluster.has_majority() { MAJORITY_IS_UP } else { MAJORITY_IS_MISSING };
     }
     if let Some(advice) = cluster.advice() {
-        let group = cluster.group.map(|it| format!("group {it}: ")).unwrap_or_default();
+        let group = cluster.group.map_or_default(|it| format!("group {it}: "));
         warn(&format!("kvraft: {group}{advice}"));
     }
     let (checked, all) = (cluster.checked_count(), cluster.voter_count());

@@ -17,7 +17,7 @@ pub fn size(text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
     let size = parse_size::parse_size(text.trim())
         .map_err(|_| "it is not a number of bytes, such as 1000000, 4GB or 512MiB")?;
     if !range.contains(&size) {
-        let hint = redis_hint(text).map(|it| format!(". {it}")).unwrap_or_default();
+        let hint = redis_hint(text).map_or_default(|it| format!(". {it}"));
         return Err(format!("{size} is not in {}..={}{hint}", range.start(), range.end()));
     }
     Ok(size)

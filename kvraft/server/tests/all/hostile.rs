@@ -7,6 +7,7 @@ use kvraft_redis::{Connection, Shared};
 use kvraft_server::{NoAnswer, Protocol};
 use kvraft_store::{Command, MAX_COMMAND, MAX_KEY, MAX_VALUE, Response};
 use proptest::prelude::*;
+use std::assert_matches;
 
 fn send(server: &mut Server, bytes: &[u8]) -> String {
     for piece in bytes.chunks(64 << 10) {
@@ -86,7 +87,7 @@ fn the_offset_of_setrange_counts_as_data() {
     let answers = send(&mut server, format!("MULTI\r\n{writes}EXEC\r\n").as_bytes());
     assert!(answers.contains("the transaction has more than") && answers.contains("EXECABORT"));
     let write = Command::Write { key: "a".into(), offset: 8_000_000, value: "x".into() };
-    assert!(matches!(server.store.apply(&Command::All(vec![write; 3])), Response::Failed(_)));
+    assert_matches!(server.store.apply(&Command::All(vec![write; 3])), Response::Failed(_));
 }
 
 #[test]

@@ -252,8 +252,8 @@ fn any_op() -> impl Strategy<Value = GroupOp> {
         |(kind, slots, number, group, is_last)| {
             let route =
                 Route { slots: vec![(slots.start, number)], own_since: is_last.then_some(0) };
-            let (group, after) = (GroupId::new(group), Some(key(1)).filter(|_| !is_last));
-            let entries = vec![(key(group), "new".into(), Some(Duration::MAX).filter(|_| is_last))];
+            let (group, after) = (GroupId::new(group), (!is_last).then_some(key(1)));
+            let entries = vec![(key(group), "new".into(), is_last.then_some(Duration::MAX))];
             match kind {
                 0 => GroupOp::Give { slots, number, to: group },
                 1 => GroupOp::Forget { slots, number },

@@ -9,6 +9,7 @@ use kvraft_store::group::{GroupOp, Route};
 use kvraft_store::{Command, Response, Store};
 use labgob::Bytes;
 use labrpc::Rng;
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 const KEYS: u64 = 30_000;
@@ -77,7 +78,7 @@ fn a_scan_ends_its_pages_early_and_misses_no_key() {
     // Replicas remember this response, and those of earlier versions have all keys in it.
     let all = Command::All(vec![put("00000", ""), Command::Scan { after: None, limit: u32::MAX }]);
     let Response::All(both) = store.apply(&all).reply().clone() else { panic!() };
-    assert!(matches!(&both[1], Response::Keys { keys, is_last: true } if keys.len() == 101));
+    assert_matches!(&both[1], Response::Keys { keys, is_last: true } if keys.len() == 101);
 }
 
 #[test]

@@ -247,10 +247,9 @@ impl Run<'_> {
 
     fn summary(&self) -> String {
         let Figures { answered, unknown, longest_gap } = self.answers;
-        let store =
-            self.store.map(|it| format!("; {}, {}", it.fixed_keys, it.admin)).unwrap_or_default();
-        let jobs = self.jobs.as_ref().map(|it| format!("; {it}")).unwrap_or_default();
-        let load = self.load.map(|it| format!("; {it}")).unwrap_or_default();
+        let store = self.store.map_or_default(|it| format!("; {}, {}", it.fixed_keys, it.admin));
+        let jobs = self.jobs.as_ref().map_or_default(|it| format!("; {it}"));
+        let load = self.load.map_or_default(|it| format!("; {it}"));
         let replacements = self.describe_replacements();
         format!(
             "round {}: {answered} operations, {unknown} more without outcome{jobs}{load}; {}{store}{replacements}; at most {:.1} s without service, {:.1} s to recover",

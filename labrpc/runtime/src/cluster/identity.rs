@@ -128,7 +128,7 @@ impl Identity {
             self.founders.join(" "),
             matches!(self.membership, Membership::Complete(_)),
             self.folders.iter().map(u32::to_string).collect::<Vec<_>>().join(" "),
-            address.as_ref().map(|it| format!("address {it}\n")).unwrap_or_default(),
+            address.as_ref().map_or_default(|it| format!("address {it}\n")),
             text_if(is_removed, "removed true\n"),
             text_if(is_old_copy, "old-copy true\n"),
         );

@@ -305,7 +305,7 @@ pub(crate) fn part_contents(set: u64, number: u32) -> Vec<u8> {
 
 /// Returns the sets that a snapshot names, with their lengths.
 fn named_sets(snapshot: &[u8]) -> Vec<(u64, u32)> {
-    labgob::decode::<(Vec<(u64, u32)>, Vec<u8>)>(snapshot).map(|it| it.0).unwrap_or_default()
+    labgob::decode::<(Vec<(u64, u32)>, Vec<u8>)>(snapshot).map_or_default(|it| it.0)
 }
 
 /// Checks that the parts which the snapshot names are there, and that all others are right or

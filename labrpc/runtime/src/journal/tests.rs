@@ -4,6 +4,7 @@ use super::files::Kind;
 use super::power_cuts::{Recorded, new_folder};
 use super::{Journal, JournalError, Options};
 use labrpc::{Disk, Persister, Rng};
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::ErrorKind;
@@ -206,7 +207,7 @@ fn deleted_files_that_come_back_are_ignored() {
     let names = || fs::read_dir(folder.path()).unwrap().count();
     // These are `lock`, `format`, `synced`, a snapshot, one or two segments in use, and the next.
     let expected = names();
-    assert!(matches!(expected, 6 | 7), "{expected} files");
+    assert_matches!(expected, 6 | 7, "{expected} files");
     let mut rng = Rng::new(1);
     for _ in 0..20 {
         for (path, bytes) in &old {
@@ -223,7 +224,7 @@ fn deleted_files_that_come_back_are_ignored() {
 fn only_one_server_can_use_a_folder() {
     let (folder, journal) = new_journal();
     let error = open(folder.path()).err().unwrap();
-    assert!(matches!(error, JournalError::InUse(_)));
+    assert_matches!(error, JournalError::InUse(_));
     assert!(error.to_string().contains("stop it, or choose another directory"), "{error}");
     drop(journal);
     open(folder.path()).unwrap();
@@ -247,7 +248,7 @@ fn an_unknown_format_is_refused() {
     for other in [&*format.replace("format 1", "format 2"), "", "\0\0\0"] {
         fs::write(&path, other).unwrap();
         let error = open(folder.path()).err().unwrap();
-        assert!(matches!(&error, JournalError::Format { found, .. } if found == other), "{error}");
+        assert_matches!(&error, JournalError::Format { found, .. } if found == other, "{error}");
     }
     fs::write(&path, format).unwrap();
     open(folder.path()).unwrap();

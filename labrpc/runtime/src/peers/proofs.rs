@@ -62,7 +62,7 @@ impl Proofs {
 
     fn verdict(&self, keys: &Keys) -> Verdict {
         let verify = |challenge| keys.verify(challenge, Side::Listener, &self.answer);
-        self.challenge.as_ref().map(verify).unwrap_or_default()
+        self.challenge.as_ref().map_or_default(verify)
     }
 }
 

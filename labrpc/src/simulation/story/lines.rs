@@ -118,7 +118,7 @@ fn add_note(step: &mut Line, record: &Record) -> bool {
 /// Returns `None` for the settings of the setup, and for the events that a deviation's note tells.
 #[inline]
 fn begin_line(record: &Record) -> Option<Line> {
-    let node = record.node.map(|it| it.to_string()).unwrap_or_default();
+    let node = record.node.map_or_default(|it| it.to_string());
     let (role, head) = match &record.event {
         Event::Note { what, detail } if what == DEVIATION => (Role::Deviation, detail.clone()),
         Event::Note { .. } => (Role::Step, format!("{node} starts")),

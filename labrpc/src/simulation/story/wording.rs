@@ -101,7 +101,7 @@ pub(in crate::simulation) fn moment(torn_write: Choice, writes: u32) -> String {
 /// Describes an event of the setup, if it is a fault.
 #[inline]
 pub(crate) fn setting(record: &Record) -> Option<String> {
-    let node = record.node.map(|it| format!("at {it}, ")).unwrap_or_default();
+    let node = record.node.map_or_default(|it| format!("at {it}, "));
     Some(match &record.event {
         Event::Tune { now } => format!("{node}{now}"),
         Event::Network { now } => format!("{node}network {now}"),

@@ -181,9 +181,9 @@ fn data_race(printed: &str, sources: &Path) -> String {
         let kind = lines.next().unwrap_or_default().split(" at 0x").next().unwrap_or_default();
         let _ = write!(text, "\n{}:", kind.to_lowercase());
         let lines: Vec<&str> = lines.map(str::trim).collect();
-        for call in
-            lines.chunks_exact(2).filter_map(|it| stacks::call(it[0], it[1], sources)).take(3)
-        {
+        let (frames, _) = lines.as_chunks();
+        let calls = frames.iter().filter_map(|[name, place]| stacks::call(name, place, sources));
+        for call in calls.take(3) {
             let _ = write!(text, "\n  {call}");
         }
     }

@@ -134,7 +134,7 @@ impl Batch<'_> {
         let folder = self.arguments.out.join(name);
         let submission = Submission::read_from(source, self.selection);
         let key = submission.as_ref().ok().map(|it| self.key(it));
-        let remarks = submission.as_ref().map(|it| it.remarks.clone()).unwrap_or_default();
+        let remarks = submission.as_ref().map_or_default(|it| it.remarks.clone());
         let saved = key.and_then(|key| self.saved.load(name, key));
         let is_saved = saved.is_some();
         if !is_saved {

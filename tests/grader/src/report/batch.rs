@@ -46,7 +46,7 @@ pub(crate) fn csv(results: &[Scored]) -> String {
         let _ =
             write!(out, "{name},{},{credit},{}", field(&result.status()), short(score.points()));
         for part in &parts {
-            let _ = write!(out, ",{}", of_part(grade, score, part).map(points).unwrap_or_default());
+            let _ = write!(out, ",{}", of_part(grade, score, part).map_or_default(points));
         }
         if has_final {
             out += &final_fields(score);
@@ -67,7 +67,7 @@ fn final_fields(score: &Score) -> String {
         Late::Marked => "late".to_string(),
         Late::Days(days) => days.to_string(),
     };
-    let attempt = score.hand_in.attempt.map(|it| it.to_string()).unwrap_or_default();
+    let attempt = score.hand_in.attempt.map_or_default(|it| it.to_string());
     let (credit, of) = (points(score.credit()), short(score.points()));
     format!(",{credit},{of},{days},{},{attempt}", short(score.penalty))
 }
@@ -155,7 +155,7 @@ fn submissions(body: &mut String, results: &[Scored]) {
         });
         for lab in Lab::all().filter(counts) {
             let mine = grade.labs.iter().find(|it| it.lab == lab);
-            numbers.push(mine.map(|it| points(it.credit())).unwrap_or_default());
+            numbers.push(mine.map_or_default(|it| points(it.credit())));
         }
         for (label, number) in labels.iter().zip(numbers) {
             let _ = write!(body, "<td class=\"n\" data-label=\"{label}\">{number}</td>");
@@ -170,7 +170,7 @@ fn submissions(body: &mut String, results: &[Scored]) {
 fn status(result: &Scored) -> String {
     let Scored { folder, grade, score } = result;
     let first = grade.stopped.as_ref().and_then(|stopped| stopped.why.first());
-    let why = first.map(|line| format!(": {}", text(line))).unwrap_or_default();
+    let why = first.map_or_default(|line| format!(": {}", text(line)));
     let mut lines = vec![result.status() + &why];
     if score.penalty > 0 {
         lines.push(format!("{}: {}% less", score.hand_in.late, short(score.penalty)));

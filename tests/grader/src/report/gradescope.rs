@@ -110,7 +110,7 @@ fn on_public_seeds(grade: &Grade) -> Grade {
 fn tests(grade: &Grade, score: Option<&Score>, visibility: Visibility) -> Vec<Test> {
     let mut tests = Vec::new();
     for lab in &grade.labs {
-        let credits = score.map(|it| it.of_scenarios(lab)).unwrap_or_default();
+        let credits = score.map_or_default(|it| it.of_scenarios(lab));
         for (at, scenario) in lab.scenarios.iter().enumerate() {
             let before = lab.scenarios[..at].iter().filter(|it| it.part == scenario.part).count();
             let suffix = if score.is_some() { "" } else { " (public seeds)" };

@@ -167,7 +167,7 @@ pub(crate) fn overview(grade: &Grade, score: Option<&Score>) -> Vec<String> {
     let unwritten = unwritten(grade);
     if let Some(first) = unwritten.first() {
         let facts = shown_failures(first).find_map(|failure| failure.facts.as_ref());
-        let facts = facts.map(|it| format!("\n{}: {}", first.name, it.text)).unwrap_or_default();
+        let facts = facts.map_or_default(|it| format!("\n{}: {}", first.name, it.text));
         paragraphs.push(format!("not written yet: {}{facts}", by_part(&unwritten)));
     }
     paragraphs

@@ -102,7 +102,7 @@ impl Submitter {
             );
             if value <= highest {
                 let earlier = cluster.increments.counted.get(&highest);
-                let cited = earlier.map(|it| cluster.cite_others(call, it.1)).unwrap_or_default();
+                let cited = earlier.map_or_default(|it| cluster.cite_others(call, it.1));
                 fail!(
                     Unsafe::Linearizability,
                     "{mine:?} returned {value}, but the counter was {highest} before it was \

@@ -137,7 +137,7 @@ impl<M: Wire> Timeline<M> {
         sort_by_time(&mut moments);
         find_senders(&mut moments, &mut unread);
         for ((from, to, _), messages) in unread {
-            let lives = up.get(&to).map(Vec::as_slice).unwrap_or_default();
+            let lives = up.get(&to).map_or_default(Vec::as_slice);
             for (at, message) in messages {
                 let is_up = lives.iter().any(|life| life.contains(&at));
                 // Nothing is known of a server without a recording, or after its end.

@@ -40,7 +40,7 @@ impl Printed {
     }
 
     fn new_notes(&self, world: &World<impl Process>) -> Vec<Record> {
-        let text = self.source.map(|source| source()).unwrap_or_default();
+        let text = self.source.map_or_default(|source| source());
         let begins_step = |record: &&Record| {
             use Event::{Boot, Deliver, Lost, Poke, Wake};
             matches!(record.event, Boot { .. } | Deliver { .. } | Lost { .. } | Poke | Wake)

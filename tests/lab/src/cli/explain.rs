@@ -89,7 +89,7 @@ pub(crate) fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Fa
     let options = Options { trace: Trace::last(KEPT_RECORDS), ..Options::default() };
     // A run in an endless loop would hang again.
     let again = (!is_endless(run)).then(|| TimedRun::of(case, seed).run(&options, STEP_TIMEOUT));
-    let calls = again.as_ref().map(|it| it.backtrace.as_slice()).unwrap_or_default();
+    let calls = again.as_ref().map_or_default(|it| it.backtrace.as_slice());
     let (mut why, mut differs) = (why, None);
     if let Some(again) = &again {
         match &again.outcome {

@@ -60,7 +60,7 @@ pub(crate) fn list(
     let heading = |case: &Case| (case.scenario.part, about_part(case.default_part));
     for part in cases.chunk_by(|a, b| heading(a) == heading(b)) {
         let (name, title) = heading(part[0]);
-        let about = title.map(|about| format!(": {about}")).unwrap_or_default();
+        let about = title.map_or_default(|about| format!(": {about}"));
         let points: u32 = part.iter().filter_map(|case| points_of(case)).sum();
         let mut size = count(part.len(), "scenario");
         if is_graded {

@@ -125,7 +125,7 @@ impl Progress {
 
     /// Shows the name of the case whose results come next.
     fn wait_for(&self, case: Option<&&Case>) {
-        self.bar.set_message(case.map(|case| case.name()).unwrap_or_default());
+        self.bar.set_message(case.map_or_default(|case| case.name()));
     }
 }
 

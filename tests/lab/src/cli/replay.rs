@@ -93,7 +93,7 @@ pub(crate) fn replay(
     }
     let catalogue = &arguments.numbering.apply(arguments.mode.apply(catalogue))?;
     let (run, command) = target(catalogue, arguments)?;
-    for note in catalogue.resolve(&[&arguments.name]).map(|it| it.notes).unwrap_or_default() {
+    for note in catalogue.resolve(&[&arguments.name]).map_or_default(|it| it.notes) {
         console.say(format_args!("{note}; this is the first"));
     }
     if let (Some(from), Some(until)) = (arguments.from, arguments.until)

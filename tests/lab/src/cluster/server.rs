@@ -85,7 +85,7 @@ fn exit_on_panic(layout: Layout, me: NodeId) {
     let print_panic = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
         if let Some(NotWritten(what)) = panic.payload().downcast_ref() {
-            let place = panic.location().map(|it| format!(" ({it})")).unwrap_or_default();
+            let place = panic.location().map_or_default(|it| format!(" ({it})"));
             complain(&format!(
                 "error: {me}: not written yet: {what}{place}. Run the cluster when `cargo test` \
                  passes"

@@ -10,6 +10,7 @@ use linearizability::{
     CasRegister, Kv, KvOp, KvOperation, Model, Operation, Reason, RegisterOperation, Report,
     Verdict, check, check_kv, check_kv_until,
 };
+use std::assert_matches;
 
 /// Returns writes of `1` that timed out, half of which took effect, and a last read that is wrong.
 fn timeouts<O: Clone, R: Clone>(
@@ -202,5 +203,5 @@ fn a_hidden_write_needs_a_possible_answer() {
     let history = |ret| [write(1, 2, 1, 6, Written), write(2, 1, 2, 10, ret)];
     let verdict = |ret| check(&CasRegister::default(), &history(ret), 1_000).verdict;
     assert_eq!(verdict(Written), Verdict::Linearizable);
-    assert!(matches!(verdict(Value(9)), Verdict::NotLinearizable(_)));
+    assert_matches!(verdict(Value(9)), Verdict::NotLinearizable(_));
 }

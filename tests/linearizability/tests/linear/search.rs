@@ -9,6 +9,7 @@ use linearizability::{
     CasRegister, Kv, KvOp, KvOperation, Model, Operation, Reason, RegisterOp, RegisterOperation,
     Undecided, Verdict, check, check_kv,
 };
+use std::assert_matches;
 
 /// Returns overlapping appends of different lengths, and a get that shows more than all of them. The
 /// search has to try each subset.
@@ -213,8 +214,8 @@ fn one_of_two_conflicting_compare_and_sets_succeeds() {
     };
     assert_eq!(both(true, false), Verdict::Linearizable);
     assert_eq!(both(false, true), Verdict::Linearizable);
-    assert!(matches!(both(true, true), Verdict::NotLinearizable(_)));
-    assert!(matches!(both(false, false), Verdict::NotLinearizable(_)));
+    assert_matches!(both(true, true), Verdict::NotLinearizable(_));
+    assert_matches!(both(false, false), Verdict::NotLinearizable(_));
 }
 
 #[test]

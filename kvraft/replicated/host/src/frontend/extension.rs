@@ -40,7 +40,7 @@ impl<S: Hosted, C: Protocol<S>, D: Dispatch<S>> AdmissionControl<Server<S>>
     }
 
     fn reserve(&self) -> Reserve {
-        self.dispatch.links().map(Links::reserve).unwrap_or_default()
+        self.dispatch.links().map_or_default(Links::reserve)
     }
 
     fn is_link(&self, client: usize) -> bool {

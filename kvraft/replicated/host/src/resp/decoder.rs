@@ -229,6 +229,7 @@ impl OpenArrays {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn decode(bytes: &[u8], piece: usize) -> Result<Vec<Value>, Invalid> {
         let (mut decoder, mut replies) = (Decoder::default(), Vec::new());
@@ -277,13 +278,13 @@ mod tests {
     fn a_blocking_read_fails_at_its_limits_and_at_an_early_end() {
         let error = |text: &str| read_reply(&mut text.as_bytes(), LIMITS).unwrap_err();
         for text in ["\x15", "$10\r\n", "*10\r\n", "*1\r\n*1\r\n*1\r\n"] {
-            assert!(matches!(error(text), ReadError::Invalid), "{text:?}");
+            assert_matches!(error(text), ReadError::Invalid, "{text:?}");
         }
         for text in ["", "+OK", "+too long\r\n", "*1\r\n"] {
-            assert!(matches!(error(text), ReadError::IncompleteLine), "{text:?}");
+            assert_matches!(error(text), ReadError::IncompleteLine, "{text:?}");
         }
         for text in ["$2\r\na", "$5\r\nabcd", "$1\r\na\r"] {
-            assert!(matches!(error(text), ReadError::Io(_)), "{text:?}");
+            assert_matches!(error(text), ReadError::Io(_), "{text:?}");
         }
     }
 

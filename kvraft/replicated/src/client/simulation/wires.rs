@@ -43,7 +43,7 @@ impl Wires {
     /// Carries the bytes of one tick. `faults` is the chance in 1,000 of each fault of a request.
     pub(crate) fn carry(&mut self, world: &mut World<Node>, rng: &mut Rng, faults: u32) {
         for id in world.ids().filter(|id| Some(*id) != self.unreachable && !world.is_syncing(*id)) {
-            for (link, bytes) in world.node(id).map(|it| it.output.take()).unwrap_or_default() {
+            for (link, bytes) in world.node(id).map_or_default(|it| it.output.take()) {
                 if let Some(wire) = self.all.get_mut(&link) {
                     wire.replies.extend(bytes);
                 }

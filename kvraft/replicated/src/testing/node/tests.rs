@@ -8,6 +8,7 @@ use kvraft::rsm::{ClientId, Stamp};
 use kvraft_engine::{Hosted, SessionId};
 use labrpc::{Network, World};
 use serde::{Deserialize, Serialize};
+use std::assert_matches;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Alarm {
@@ -195,7 +196,7 @@ fn a_leader_in_the_minority_sends_nothing_more() {
     assert!(reads.iter_mut().all(|it| poll(it) == Poll::Ready(Err(Error::Stopped))));
     world.run_for(Duration::from_secs(5));
     let leaders = [wrong, second, third].map(|id| world.node(id).unwrap().status().leading_term);
-    assert!(matches!(leaders, [None, Some(_), None] | [None, None, Some(_)]), "{leaders:?}");
+    assert_matches!(leaders, [None, Some(_), None] | [None, None, Some(_)], "{leaders:?}");
 }
 
 #[test]

@@ -58,7 +58,7 @@ impl Connection {
 
     /// Returns the databases that this client's user may read.
     pub(crate) fn databases(&self) -> DatabaseSet {
-        self.user.as_ref().map(|user| user.databases).unwrap_or_default()
+        self.user.as_ref().map_or_default(|user| user.databases)
     }
 
     pub(crate) fn select(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {

@@ -14,7 +14,7 @@ const TOO_MANY_FAILURES: &str =
 impl Connection {
     pub(crate) fn set_user(&mut self, user: Option<Arc<User>>) {
         self.right = user.as_ref().map_or(Right::None, |user| user.right_in(self.database));
-        self.client().user = user.as_ref().map(|user| user.name.clone()).unwrap_or_default();
+        self.client().user = user.as_ref().map_or_default(|user| user.name.clone());
         if let (Some(user), Some(mailbox)) = (&user, &self.mailbox) {
             mailbox.borrow_mut().databases = user.databases;
         }

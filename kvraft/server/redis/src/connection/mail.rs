@@ -172,7 +172,7 @@ impl Connection {
             "disconnected a slow subscriber (id={} addr={} name={}): it has {unsent} bytes of \
              unread messages, and {limit}. Let it read faster, or publish less",
             client.id,
-            client.address.map(|it| it.to_string()).unwrap_or_default(),
+            client.address.map_or_default(|it| it.to_string()),
             String::from_utf8_lossy(&client.name),
         );
         false

@@ -316,7 +316,7 @@ impl<'a> NativeCall<'a> {
         // The line is that of the nearest caller outside the prelude.
         let caller = (1..4).find(|&level| self.line_in("=prelude", level).is_none());
         let line = caller.and_then(|level| self.line_in("@user_script", level));
-        let prefix = line.map(|line| format!("user_script:{line}: ")).unwrap_or_default();
+        let prefix = line.map_or_default(|line| format!("user_script:{line}: "));
         let text = self.lua.create_string([prefix.as_bytes(), &message].concat());
         text.map(Value::String).map_err(|_| Stop::Memory)
     }

@@ -53,7 +53,7 @@ impl Connection {
     pub(super) fn log_if_flush(&self, entry: &Entry) {
         if is_flush(entry.name.as_bytes()) {
             let (client, name) = (self.client(), entry.name.to_ascii_uppercase());
-            let from = client.address.map(|it| format!(" at {it}")).unwrap_or_default();
+            let from = client.address.map_or_default(|it| format!(" at {it}"));
             let verb = if self.multi.is_open() { "queues" } else { "sends" };
             log::warn!("user {}{from} {verb} {name} in database {}", client.user, self.database);
         }

@@ -137,7 +137,7 @@ impl Connection {
         }
         if !script.is_killed {
             self.engine().kills.set(self.engine().kills.get() + 1);
-            let from = self.client().address.map(|it| format!(" from {it}")).unwrap_or_default();
+            let from = self.client().address.map_or_default(|it| format!(" from {it}"));
             log::warn!("{script}, and user {name}{from} has killed it. It has changed nothing");
         }
         self.engine().long_run.set(Some(LongRun { is_killed: true, ..script }));

@@ -149,7 +149,7 @@ impl Series {
         catalog: &mut Catalog,
         spared: &mut Vec<PathBuf>,
     ) -> Result<(), String> {
-        let next_sizes = catalog.get(&stem(next)).map(|it| it.sizes.clone()).unwrap_or_default();
+        let next_sizes = catalog.get(&stem(next)).map_or_default(|it| it.sizes.clone());
         let entry = catalog.entry(stem(file)).or_default();
         let shrunk = shrunk_sizes(&entry.sizes, &next_sizes);
         let Some((unit, size)) = shrunk.last_key_value() else { return delete(file) };

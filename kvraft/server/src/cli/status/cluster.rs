@@ -258,7 +258,7 @@ impl Cluster {
         let all_named_answer = infos(&self.states).count() == self.named;
         if roster.has_changed || !all_named_answer || self.states.len() > self.named {
             let members: Vec<_> = roster.members.iter().map(Member::to_string).collect();
-            let group = self.group.map(|it| format!(" of group {it}")).unwrap_or_default();
+            let group = self.group.map_or_default(|it| format!(" of group {it}"));
             notes.push(format!("the servers{group} are {}", members.join(", ")));
         }
         for (id, why) in self.leader.iter().flat_map(obstacles) {
@@ -322,7 +322,7 @@ impl Cluster {
             Some(roster) => show(roster.voters().filter(is_down)),
             None => "the others".into(),
         };
-        let give_up = give_up.map(|it| format!(", or {it}")).unwrap_or_default();
+        let give_up = give_up.map_or_default(|it| format!(", or {it}"));
         Some(format!(
             "{PROBLEM}. Voters that answer: {running} of {voters}, and {} are needed. Start \
              {down}. If they were replaced, name a new server too. If they are gone for good, \

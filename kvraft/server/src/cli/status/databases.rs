@@ -40,8 +40,8 @@ struct Limit {
 impl Database {
     /// Returns its column `group`.
     fn place(&self) -> String {
-        let group = self.group.map(|it| format!("  {it}")).unwrap_or_default();
-        group + &self.moves_to.map(|it| format!(", moves to {it}")).unwrap_or_default()
+        let group = self.group.map_or_default(|it| format!("  {it}"));
+        group + &self.moves_to.map_or_default(|it| format!(", moves to {it}"))
     }
 }
 

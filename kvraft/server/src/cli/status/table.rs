@@ -103,8 +103,8 @@ pub(crate) fn print(rows: &[Row<'_>]) -> Result<(), String> {
         "{group}{title}server                 role       term    committed      applied      lag       data        log  version"
     )?;
     for Row { group, server_id, server, error, figures, is_lag_known, .. } in rows {
-        let group = group.map(|number| format!("{number:<7}")).unwrap_or_default();
-        let id = server_id.map(|it| it.to_string()).unwrap_or_default();
+        let group = group.map_or_default(|number| format!("{number:<7}"));
+        let id = server_id.map_or_default(|it| it.to_string());
         let id = if title.is_empty() { String::new() } else { format!("{id:0$}", title.len()) };
         let Some(it) = figures else {
             print_line!("{group}{id}{server:<22} {}", error.unwrap_or_default())?;

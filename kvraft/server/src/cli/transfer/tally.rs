@@ -104,7 +104,10 @@ fn size_of_rows(name: &[u8], words: &[Vec<u8>]) -> usize {
         b"RPUSH" => size(words) + words.len() * ROW_OVERHEAD,
         b"SADD" => size(words) + words.len() * FIELD,
         b"HSET" => size(words) + words.len() / 2 * FIELD,
-        b"ZADD" => words.chunks_exact(2).map(|it| 2 * it[1].len() + SCORED_MEMBER).sum(),
+        b"ZADD" => {
+            let (pairs, _) = words.as_chunks();
+            pairs.iter().map(|[_score, member]| 2 * member.len() + SCORED_MEMBER).sum()
+        }
         b"XADD" => STREAM_ROW + words[1..].iter().map(|it| it.len() + 1).sum::<usize>(),
         b"XCLAIM" => PENDING_ENTRY + 2 * size(&words[..2]),
         // The group that creates a stream stands for its header. `DESTROY` has only two words.

@@ -57,8 +57,9 @@ impl Reply {
 
     /// Returns the value after a name, in an array of names and values.
     pub(crate) fn field(&self, name: &str) -> &Self {
-        let pair = self.items().chunks_exact(2).find(|it| it[0].bytes() == name.as_bytes());
-        pair.map_or(&Self::Null, |it| &it[1])
+        let (pairs, _) = self.items().as_chunks();
+        let pair = pairs.iter().find(|[found, _]| found.bytes() == name.as_bytes());
+        pair.map_or(&Self::Null, |[_, value]| value)
     }
 
     pub(crate) fn error(&self) -> Option<&str> {

@@ -178,7 +178,7 @@ impl Outgoing {
 impl DatabaseParcel {
     /// Returns the empty parcel with which a copy begins.
     fn first(store: &Store, database: u8, number: u64, id: u64) -> Self {
-        let from = store.membership().map(Membership::me).unwrap_or_default();
+        let from = store.membership().map_or_default(Membership::me);
         let changes = Vec::new();
         Self { from, database, number, id, position: 0, is_given: false, changes, end: None }
     }

@@ -112,7 +112,7 @@ impl Values {
     fn thaw(&mut self) {
         let Some(Frozen { old, cleared, begun, .. }) = self.frozen.take() else { return };
         self.replaced.extend(cleared);
-        self.garbage.add(begun.map(|it| it.collection.rows).unwrap_or_default());
+        self.garbage.add(begun.map_or_default(|it| it.collection.rows));
         old.into_values().flatten().for_each(|(value, _)| value.discard(&mut self.garbage));
     }
 
@@ -196,7 +196,7 @@ impl Values {
             if let Some(cursor) = begun {
                 pieces.push(cursor.next_piece(&mut bytes, min_bytes));
                 let saved = begun.take_if(|it| it.offset == it.collection.rows.len());
-                self.garbage.add(saved.map(|it| it.collection.rows).unwrap_or_default());
+                self.garbage.add(saved.map_or_default(|it| it.collection.rows));
                 continue;
             }
             let is_changed = match (present.peek(), changed.peek()) {

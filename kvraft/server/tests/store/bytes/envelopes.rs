@@ -4,6 +4,7 @@ use super::StoreMessage;
 use crate::short_forms::put;
 use kvraft_engine::{Envelope, Message, PartMessage};
 use kvraft_store::{Command, Response, Values};
+use std::assert_matches;
 use support::encoding::golden;
 
 fn envelope() -> Envelope {
@@ -41,7 +42,7 @@ fn other_responses_are_no_envelopes() {
         values.apply(&put(key, "value"));
     }
     let page = values.apply(&Command::Scan { after: None, limit: 10 });
-    assert!(matches!(&page, Response::Keys { keys, is_last: true } if keys.len() == 4), "{page:?}");
+    assert_matches!(&page, Response::Keys { keys, is_last: true } if keys.len() == 4, "{page:?}");
     for response in [page, Response::WRONG_TYPE, Response::Stored] {
         assert_eq!(Envelope::try_from(&response).ok(), None, "{response:?}");
     }

@@ -120,7 +120,7 @@ fn sort_out<'a>(
 ) -> (Vec<&'a Case>, Vec<Obstacle>) {
     let mut demanded = Vec::new();
     for pattern in patterns {
-        let cases = catalogue.resolve(&[pattern]).map(|it| it.cases).unwrap_or_default();
+        let cases = catalogue.resolve(&[pattern]).map_or_default(|it| it.cases);
         if cases.iter().all(|case| solution.unwritten(case).is_some()) {
             demanded.extend(cases.iter().map(|case| case.name()));
         }

@@ -305,8 +305,7 @@ impl Tracker {
             Some(Ordering::Equal) => Age::Latest,
             Some(Ordering::Less) => Age::Older,
         };
-        let mut marks =
-            session.map(|it| situations(server, log, call, it, age)).unwrap_or_default();
+        let mut marks = session.map_or_default(|it| situations(server, log, call, it, age));
         let is_master = log.service == Service::Master;
         if age == Age::New {
             marks.extend(self.requests.get(&call.id).into_iter().flatten());

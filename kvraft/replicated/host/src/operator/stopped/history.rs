@@ -91,7 +91,7 @@ pub(crate) fn examine(journal: &JournalReader, path: &Path) -> Result<Findings, 
     }
     let start = best.snapshot.map_or(0, |it| it.last.index.get()) + 1;
     Ok(Findings {
-        snapshot: best.snapshot.map(|it| it.bytes.to_vec()).unwrap_or_default(),
+        snapshot: best.snapshot.map_or_default(|it| it.bytes.to_vec()),
         log: start..best.last.index.get() + 1,
         end,
         latest: of_snapshot.max(of_record.unwrap_or(longest)),

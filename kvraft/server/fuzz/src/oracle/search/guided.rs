@@ -100,7 +100,7 @@ impl Guided<'_> {
                 self.add(stage, longer);
             }
         }
-        let differences = sighting.map(|it| node.state.differences(it)).unwrap_or_default();
+        let differences = sighting.map_or_default(|it| node.state.differences(it));
         let keys: Vec<_> = differences.into_iter().map(|(key, _)| key.clone()).collect();
         let mut free = search.free(&node);
         free.retain(|number| is_sent(search.open[*number].op.sent));

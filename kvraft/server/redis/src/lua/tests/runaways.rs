@@ -1,6 +1,7 @@
 //! Scripts that would hang or crash a server without the limits.
 
 use super::{Interpreter, Stop, Store, eval};
+use std::assert_matches;
 
 const TOOLS: &str = "
     local function spin() while true do end end
@@ -143,7 +144,7 @@ fn depth_is_limited() {
         "local t = {} t[1] = t t[2] = t return t",
     ] {
         let result = Store::new(100_000).eval(&mut lua, text, &[]);
-        assert!(matches!(result, Err(Stop::Fixed(_))), "{text}");
+        assert_matches!(result, Err(Stop::Fixed(_)), "{text}");
     }
     // The sizes of the stack frames decide which limit ends these.
     for text in [

@@ -88,7 +88,7 @@ pub(super) fn spread(plan: &mut Plan) {
     let mut start = 0;
     for run in after.chunk_by(PartialEq::eq) {
         let end = start + run.len() as Slot;
-        plan.wishes.set(start..end, run[0].map(|(_, id)| id).unwrap_or_default());
+        plan.wishes.set(start..end, run[0].map_or_default(|(_, id)| id));
         start = end;
     }
 }
