@@ -57,7 +57,9 @@ pub(super) fn test_name() -> Option<String> {
 pub(super) fn this_program() -> String {
     let path = env::current_exe().unwrap_or_default();
     let folder = path.parent().unwrap_or(Path::new(""));
-    let is_test = folder.ends_with("deps");
+    // Cargo leaves a test in PROFILE/build/PACKAGE/HASH/out.
+    let build = folder.ancestors().nth(3).unwrap_or(Path::new(""));
+    let is_test = folder.ends_with("out") && build.ends_with("build");
     let mut arguments = String::new();
     if is_test && let Some(name) = test_name() {
         arguments = format!(" --include-ignored --nocapture --exact {}", quoted(&name));
@@ -70,7 +72,8 @@ pub(super) fn this_program() -> String {
         return quoted(&path.to_string_lossy()) + &arguments;
     };
     let name = quoted(&path.file_stem().unwrap_or_default().to_string_lossy());
-    let is_release = folder.ancestors().take(2).any(|it| it.ends_with("release"));
+    let in_profile = if is_test { build } else { folder };
+    let is_release = in_profile.ancestors().take(2).any(|it| it.ends_with("release"));
     let options = format!("{}-p {}", if is_release { "--release " } else { "" }, quoted(&package));
     let cargo = if is_test {
         format!("cargo test {options} --tests")

@@ -137,11 +137,8 @@ impl SandboxedBuild {
 
     /// Returns how many packages of the shared code are compiled.
     pub(crate) fn base_progress(&self) -> usize {
-        let files = fs::read_dir(self.shared.join(BASE).join("target/release/deps"))
-            .into_iter()
-            .flatten()
-            .flatten();
-        files.filter(|it| it.path().extension().is_some_and(|it| it == "rlib")).count()
+        let files = compiled_files(&self.shared.join(BASE)).unwrap_or_default();
+        files.iter().filter(|it| it.extension().is_some_and(|it| it == "rlib")).count()
     }
 
     /// Compiles the code that all submissions share. Call this before [`build`](Self::build).
@@ -392,11 +389,27 @@ fn program(folder: &Path, package: &str) -> PathBuf {
     folder.join("target/release").join(format!("{package}{}", std::env::consts::EXE_SUFFIX))
 }
 
+/// Returns what the compiler has written in a workspace: the files in `build/PACKAGE/HASH/out`.
+fn compiled_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for package in fs::read_dir(folder.join("target/release/build"))? {
+        for unit in fs::read_dir(package?.path())? {
+            let out = unit?.path().join("out");
+            if out.is_dir() {
+                for file in fs::read_dir(out)? {
+                    files.push(file?.path());
+                }
+            }
+        }
+    }
+    Ok(files)
+}
+
 /// Whether a crate of a submission was compiled from files outside of its folder. The compiler lists the
 /// files that it has read.
 fn uses_foreign_files(folder: &Path, crates: &[&Crate]) -> io::Result<bool> {
-    for entry in fs::read_dir(folder.join("target/release/deps"))? {
-        let path = entry?.path();
+    let mut has_list = false;
+    for path in compiled_files(folder)? {
         let Some(name) = path.file_stem().and_then(OsStr::to_str) else { continue };
         let is_of = |it: &&str| name.rsplit_once('-').is_some_and(|(name, _)| name == *it);
         let mut packages = crates.iter().map(|it| it.lab.package());
@@ -404,6 +417,7 @@ fn uses_foreign_files(folder: &Path, crates: &[&Crate]) -> io::Result<bool> {
         if path.extension() != Some(OsStr::new("d")) {
             continue;
         }
+        has_list = true;
         let own = folder.join(package).canonicalize()?;
         let text = fs::read_to_string(&path)?;
         let files = text.lines().filter(|line| !line.starts_with('#'));
@@ -413,6 +427,11 @@ fn uses_foreign_files(folder: &Path, crates: &[&Crate]) -> io::Result<bool> {
                 return Ok(true);
             }
         }
+    }
+    if !has_list {
+        let why =
+            "can't see which files the compiler has read: this Cargo is unknown to the grader";
+        return Err(io::Error::other(why));
     }
     Ok(false)
 }
