@@ -116,3 +116,26 @@ impl<O> WaitingClients<O> {
         self.by_event.len()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_request_that_comes_second_displaces_no_later_one() {
+        let entry = |index| WaitsFor::Entry(LogId::new(1, index));
+        let request = |seq| WaitingClient::<()> {
+            node: NodeId::new(0),
+            client: ClientId::new(7),
+            seq: Seq::new(seq),
+            read: None,
+        };
+        for (first, second, waiting) in [(2, 1, entry(10)), (1, 2, entry(11))] {
+            let mut clients = WaitingClients::default();
+            clients.add(entry(10), request(first));
+            clients.add(entry(11), request(second));
+            let (event, client) = clients.take_first().unwrap();
+            assert_eq!((event, client.seq, clients.len()), (waiting, Seq::new(2), 0));
+        }
+    }
+}

@@ -13,7 +13,6 @@ use kvraft_store::{
 use labgob::{Bytes, LENGTH_LIMIT};
 use proptest::collection::vec;
 use proptest::prelude::*;
-use std::assert_matches;
 use std::iter;
 use support::{one_of, properties};
 
@@ -210,7 +209,7 @@ fn the_size_of_an_all_and_of_its_responses_is_limited() {
 
     let reads = Command::All(vec![get("a"), get("a"), get("a"), Command::Count]);
     let Response::All(responses) = values.apply(&reads) else { panic!("an All was refused") };
-    assert_matches!(responses[..2], [Response::Value(Some(_)), Response::Value(Some(_))]);
+    assert!(matches!(responses[..2], [Response::Value(Some(_)), Response::Value(Some(_))]));
     assert_eq!(responses[2..], [failed(Failure::TooLarge), number(1)]);
 }
 
