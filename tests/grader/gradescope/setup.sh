@@ -3,7 +3,8 @@
 # submissions share.
 set -euo pipefail
 apt-get install -y curl build-essential
-curl -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal
+# The grader reads Cargo's target folder, whose layout can change with a version.
+curl -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain 1.100
 export CARGO_HOME=${CARGO_HOME:-$HOME/.cargo}
 export PATH="$CARGO_HOME/bin:$PATH"
 cd "${AUTOGRADER:-/autograder}/source/labs"

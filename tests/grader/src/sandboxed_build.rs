@@ -429,8 +429,8 @@ fn uses_foreign_files(folder: &Path, crates: &[&Crate]) -> io::Result<bool> {
         }
     }
     if !has_list {
-        let why =
-            "can't see which files the compiler has read: this Cargo is unknown to the grader";
+        let why = "can't see which files the compiler has read, because this Cargo has another \
+                   layout: use Rust 1.100, or update the grader";
         return Err(io::Error::other(why));
     }
     Ok(false)

@@ -276,5 +276,5 @@ fn a_client_neither_sends_nor_gets_a_value_that_serde_changes() {
     let error = client.call(Content::Text("a".into())).wait().unwrap_err();
     assert!(error.kind() == ErrorKind::BadReply && error.may_be_done(), "{error}");
     let result = server.call(Content::Text("a".into())).wait();
-    assert_matches!(result, Err(replicated::Error::BadReply(_)), "{result:?}");
+    assert_matches!(result, Err(replicated::Error::BadReply(_)));
 }

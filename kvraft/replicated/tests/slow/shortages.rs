@@ -122,7 +122,7 @@ fn goes_on_serving(begin: fn() -> Shortage, cause: &str) {
     }
     logs::line_with(cause);
     let backup = servers[0].backup(cluster.path(9)).wait();
-    assert_matches!(&backup, Err(Error::Backup(why)) if why.contains(cause), "{backup:?}");
+    assert_matches!(&backup, Err(Error::Backup(why)) if why.contains(cause));
     assert_eq!(logs::all().iter().filter(|it| it.contains(cause)).count(), 1, "{:?}", logs::all());
     drop(shortage);
     get(servers[0].backup(cluster.path(9)));

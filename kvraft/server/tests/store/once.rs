@@ -51,7 +51,7 @@ fn a_long_result_leaves_no_other_in_its_place() {
     let session = open(&store, 1);
     assert_eq!(apply(&mut store, session, 1, append("x", zeros(200))), Ok(number(200)));
     let long = apply(&mut store, session, 2, replace("x", "", None));
-    assert_matches!(long, Ok(Response::Value(Some(_))), "{long:?}");
+    assert_matches!(long, Ok(Response::Value(Some(_))));
     let repeated = apply(&mut store, session, 2, replace("x", "", None));
     assert_eq!(repeated, Err(NoAnswer::Forgotten), "only the result of the first write fits");
 }

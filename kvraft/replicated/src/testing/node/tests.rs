@@ -196,7 +196,7 @@ fn a_leader_in_the_minority_sends_nothing_more() {
     assert!(reads.iter_mut().all(|it| poll(it) == Poll::Ready(Err(Error::Stopped))));
     world.run_for(Duration::from_secs(5));
     let leaders = [wrong, second, third].map(|id| world.node(id).unwrap().status().leading_term);
-    assert_matches!(leaders, [None, Some(_), None] | [None, None, Some(_)], "{leaders:?}");
+    assert_matches!(leaders, [None, Some(_), None] | [None, None, Some(_)]);
 }
 
 #[test]

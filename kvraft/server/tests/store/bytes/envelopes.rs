@@ -42,7 +42,7 @@ fn other_responses_are_no_envelopes() {
         values.apply(&put(key, "value"));
     }
     let page = values.apply(&Command::Scan { after: None, limit: 10 });
-    assert_matches!(&page, Response::Keys { keys, is_last: true } if keys.len() == 4, "{page:?}");
+    assert_matches!(&page, Response::Keys { keys, is_last: true } if keys.len() == 4);
     for response in [page, Response::WRONG_TYPE, Response::Stored] {
         assert_eq!(Envelope::try_from(&response).ok(), None, "{response:?}");
     }
