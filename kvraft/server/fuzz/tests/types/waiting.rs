@@ -131,7 +131,12 @@ fn a_server_that_takes_no_entries_closes_its_waiters_and_subscribers() {
     for command in ["SUBSCRIBE c", "BLPOP q 0"] {
         // By then, the command's own catch-up is over, so only a periodic check can notice the lag.
         let case = ready(&["3000ms fill-disk n2", "16000ms free-disk n2"]).at(200, 2, command);
-        case.at(3_000, 0, "PUBLISH long a^1100000").at(3_100, 0, "PUBLISH c a").passes(&[CLOSED]);
+        let mut case = case.at(3_000, 0, "PUBLISH long a^1100000");
+        // In a pause of the writes, the leader would save a snapshot, which closes them too.
+        for time in (3_100..17_000).step_by(500) {
+            case = case.at(time, 0, "PUBLISH c a");
+        }
+        case.passes(&[CLOSED]);
     }
 }
 
