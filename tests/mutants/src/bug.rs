@@ -260,6 +260,7 @@ mod tests {
     /// Returns the text of the test program that should contain a test.
     fn test_sources(test: &DirectedTest) -> String {
         let folder = workspace().join(match test.package.as_str() {
+            "kvraft-engine" => ENGINE,
             "kvraft-store" => STORE,
             "kvraft-redis" => "kvraft/server/redis",
             "kvraft-server" => "kvraft/server",
