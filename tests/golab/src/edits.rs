@@ -23,10 +23,11 @@ const SKIP: &str = " if true { return };";
 const HOLDERS: &str = " golab *golabHolders;";
 
 /// The files that are added, by their paths in Go's sources.
-pub(crate) const ADDED: [(&str, &str); 8] = [
+pub(crate) const ADDED: [(&str, &str); 9] = [
     // Files start in the order of their names, and `rand.go` sets the reader that this replaces.
     ("crypto/rand/with_golab.go", include_str!("../go/added/rand.go")),
     ("encoding/gob/with_golab.go", include_str!("../go/added/gob.go")),
+    ("encoding/gob/golab_logs.go", include_str!("../go/added/gob_logs.go")),
     ("syscall/golab_linux.go", include_str!("../go/added/syscall.go")),
     ("runtime/golab.go", include_str!("../go/added/scheduler.go")),
     ("runtime/golab_causes.go", include_str!("../go/added/causes.go")),
@@ -114,6 +115,31 @@ pub(crate) const EDITED: &[(&str, &[Edit])] = &[
             ),
             Replace("dec.decodeStruct(*enginePtr,", "state.dec.decodeStruct(*enginePtr,"),
         ],
+    ),
+    (
+        "encoding/gob/decoder.go",
+        &[
+            Append("type Decoder struct {", " golab *golabKnowledge;"),
+            Replace("dec.wireType = make(", "dec.golabBegin() // "),
+            Replace("dec.decoderCache = make(", "// "),
+            Replace("dec.ignorerCache = make(", "// "),
+            Replace("wire := new(wireType)", "dec.golabReadType(id); return; var wire *wireType"),
+        ],
+    ),
+    (
+        "encoding/gob/encoder.go",
+        &[Replace(
+            "enc.encode(state.b, reflect.ValueOf(info.wire), wireTypeUserInfo)",
+            "enc.golabDescribe(state.b, info)",
+        )],
+    ),
+    ("encoding/gob/type.go", &[Append("type typeInfo struct {", " golabDescription []byte;")]),
+    (
+        "encoding/gob/encode.go",
+        &[Append(
+            "state.encodeUint(uint64(length))",
+            "; if golabEncodeLog(state, value, op, elemIndir) { return }",
+        )],
     ),
     // What is in a pool must not depend on the garbage collector.
     ("sync/pool.go", &[Append("func poolCleanup() {", SKIP)]),
