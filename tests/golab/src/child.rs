@@ -213,7 +213,9 @@ impl Child {
         } else {
             let lines: Vec<&str> = printed.lines().filter(|it| !is_of_scheduler(it)).collect();
             let last = lines[lines.len().saturating_sub(6)..].join("\n");
-            Failure::new(PANIC, format!("has ended ({status}). Its last output:\n{last:.2000}"))
+            let mut facts = format!("has ended ({status}). Its last output:\n{last:.2000}");
+            facts.extend(stacks::exit(&printed).map(|it| format!("\n{it}")));
+            Failure::new(PANIC, facts)
         }
     }
 

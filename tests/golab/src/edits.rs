@@ -23,7 +23,7 @@ const SKIP: &str = " if true { return };";
 const HOLDERS: &str = " golab *golabHolders;";
 
 /// The files that are added, by their paths in Go's sources.
-pub(crate) const ADDED: [(&str, &str); 9] = [
+pub(crate) const ADDED: [(&str, &str); 11] = [
     // Files start in the order of their names, and `rand.go` sets the reader that this replaces.
     ("crypto/rand/with_golab.go", include_str!("../go/added/rand.go")),
     ("encoding/gob/with_golab.go", include_str!("../go/added/gob.go")),
@@ -31,6 +31,8 @@ pub(crate) const ADDED: [(&str, &str); 9] = [
     ("syscall/golab_linux.go", include_str!("../go/added/syscall.go")),
     ("runtime/golab.go", include_str!("../go/added/scheduler.go")),
     ("runtime/golab_causes.go", include_str!("../go/added/causes.go")),
+    ("runtime/golab_clues.go", include_str!("../go/added/clues.go")),
+    ("internal/runtime/maps/golab.go", "package maps\n\nvar GolabOnRange func()"),
     ("runtime/golab_tests.go", include_str!("../go/added/tests.go")),
     ("sync/golab.go", include_str!("../go/added/sync.go")),
     ("time/golab.go", include_str!("../go/added/time.go")),
@@ -74,6 +76,14 @@ pub(crate) const EDITED: &[(&str, &[Edit])] = &[
             Append("func chanrecv2(c *hchan, elem unsafe.Pointer) (received bool) {", POINT),
             Append("func selectnbsend(c *hchan, elem unsafe.Pointer) (selected bool) {", POINT),
             Append("c *hchan) (selected, received bool) {", POINT),
+            Append(
+                "func send(c *hchan, sg *sudog, ep unsafe.Pointer, unlockf func(), skip int) {",
+                " golabOnSend(c, getg());",
+            ),
+            Append(
+                "func recv(c *hchan, sg *sudog, ep unsafe.Pointer, unlockf func(), skip int) {",
+                " golabOnSend(c, sg.g);",
+            ),
         ],
     ),
     (
@@ -91,6 +101,13 @@ pub(crate) const EDITED: &[(&str, &[Edit])] = &[
             ),
         ],
     ),
+    (
+        "internal/runtime/maps/table.go",
+        &[Append(
+            "it.entryOffset = rand()",
+            "; if GolabOnRange != nil && m.used > 1 { GolabOnRange() }",
+        )],
+    ),
     // The scavenger's timer depends on the layout of the heap.
     (
         "runtime/mgcscavenge.go",
@@ -102,7 +119,7 @@ pub(crate) const EDITED: &[(&str, &[Edit])] = &[
     ),
     // Solutions seed generators with it. No real process has this one, so none gets their signals.
     ("os/exec.go", &[Replace("return syscall.Getpid()", "return 42424242")]),
-    ("os/proc.go", &[Append("func Exit(code int) {", " runtime.GolabEnd(code != 0);")]),
+    ("os/proc.go", &[Append("func Exit(code int) {", " runtime.GolabExit(code);")]),
     // It would start a thread.
     ("os/signal/signal.go", &[Append("func Notify(c chan<- os.Signal, sig ...os.Signal) {", SKIP)]),
     ("testing/testing.go", &[Append("func (c *common) Fail() {", " runtime.GolabEnd(true);")]),

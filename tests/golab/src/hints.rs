@@ -1,12 +1,12 @@
 //! Adds its likely causes to a failure. A hint fails no run, because the course's tests may not.
 
-use crate::shown::{GOES_ON, PARKED, STATUS, detail_of};
+use crate::places;
+use crate::shown::{STATUS, detail_of};
 use harness::Failure;
-use harness::property::FailureKind;
-use labrpc::{NodeId, Record};
+use harness::property::{FailureKind, Unsafe};
+use labrpc::Record;
 use std::cell::RefCell;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The property of a failure that may be golab's fault, because it relies on the course's skeleton.
@@ -15,8 +15,8 @@ pub(crate) const CHANGED_SKELETON: &str = "changed skeleton";
 /// The property of a failure if a function such as `Make` doesn't return.
 pub(crate) const START_UP: &str = "start-up";
 
-/// How many parks a failure shows.
-const MAX_PARKS: usize = 5;
+/// The property of a failure if a Raft skips or repeats an entry where the course forbids that.
+pub(crate) const APPLY_ORDER: &str = "apply order";
 
 /// After this many elections that begin at the same moment, the timeouts can't be random.
 const MAX_TIES: usize = 6;
@@ -57,19 +57,34 @@ impl Hints {
                         own: in golab, each server has its own copy of that";
             self.add("timeouts", hint.to_string());
         }
-        let (parks, hints) = (latest_parks(failure, trace), self.0.take());
+        let (places, hints) = (suspect_places(failure, trace), self.0.take());
         if hints.contains_key(CHANGED_SKELETON) && failure.kind() == FailureKind::Unsafe {
             failure.property = CHANGED_SKELETON.to_string();
         }
-        for hint in hints.values() {
+        for hint in hints.values().chain(&places) {
             let _ = write!(failure.facts, "\n{hint}");
         }
-        if !parks.is_empty() {
-            failure.facts +=
-                "\nIf this is a race, its gap may be where a goroutine was last parked:";
-            failure.facts += &parks;
-        }
     }
+}
+
+/// Returns a paragraph for each kind of place in the code that may have caused a failure.
+fn suspect_places(failure: &Failure, trace: &[Record]) -> Vec<String> {
+    let trace = &trace[..trace.partition_point(|it| it.number <= failure.event)];
+    let mut found = Vec::new();
+    if failure.property == APPLY_ORDER {
+        found.extend(places::senders(failure, trace));
+    } else if failure.property == Unsafe::SameOnAllServers.name() {
+        found.extend(places::loops_over_maps(trace));
+    } else if failure.property == Unsafe::ElectionSafety.name() {
+        found.extend(places::save_before_restart(trace));
+    }
+    found.extend(places::save_without_snapshot(trace));
+    found.extend(places::outdated_gaps(trace));
+    // The latest parks are only a guess.
+    if found.is_empty() || failure.property == APPLY_ORDER {
+        found.extend(places::latest_parks(failure, trace));
+    }
+    found
 }
 
 fn has_equal_timeouts(trace: &[Record]) -> bool {
@@ -83,36 +98,4 @@ fn has_equal_timeouts(trace: &[Record]) -> bool {
     // A message needs longer to tell its term to another server.
     let ties = changes.chunk_by(|a, b| a.0 == b.0 && b.1.since(a.1).as_millis() == 0);
     ties.filter(|it| it.len() > 2).count() > MAX_TIES
-}
-
-/// Returns a line for each of the parks that have begun or ended last, the latest first. If the
-/// failure names nodes that have parked goroutines, these are theirs.
-fn latest_parks(failure: &Failure, trace: &[Record]) -> String {
-    // Each place at which a node has parked: its latest record, and its latest park.
-    let mut places = BTreeMap::new();
-    for (at, record) in trace.iter().enumerate().filter(|(_, it)| it.number <= failure.event) {
-        let Some(node) = record.node else { continue };
-        if let Some(detail) = detail_of(record, PARKED)
-            && let Some((_, place)) = detail.split_once(" at ")
-        {
-            places.insert((node, place), (at, record.number, detail));
-        } else if let Some(place) = detail_of(record, GOES_ON).and_then(|it| it.strip_prefix("at "))
-            && let Some((latest, ..)) = places.get_mut(&(node, place))
-        {
-            *latest = at;
-        }
-    }
-    let first_line = failure.facts.lines().next().unwrap_or_default();
-    let words: BTreeSet<&str> = first_line.split(|it: char| !it.is_alphanumeric()).collect();
-    let is_named = |node: &NodeId| words.contains(node.to_string().as_str());
-    if places.keys().any(|(node, _)| is_named(node)) {
-        places.retain(|(node, _), _| is_named(node));
-    }
-    let mut parks = Vec::from_iter(places);
-    parks.sort_by_key(|(_, (latest, ..))| Reverse(*latest));
-    let mut text = String::new();
-    for ((node, _), (_, event, detail)) in parks.iter().take(MAX_PARKS) {
-        let _ = write!(text, "\n  {node} at event {event}, {detail}");
-    }
-    text
 }

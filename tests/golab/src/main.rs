@@ -37,6 +37,7 @@ mod hints;
 mod kill;
 mod message;
 mod overlay;
+mod places;
 mod program;
 mod raft_server;
 mod record;

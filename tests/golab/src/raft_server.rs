@@ -2,6 +2,7 @@
 
 use crate::child::broken_protocol;
 use crate::commands::Commands;
+use crate::hints::APPLY_ORDER;
 use crate::message::Message;
 use crate::record::Record;
 use crate::remote::{Boot, Cx, Remote};
@@ -18,9 +19,6 @@ use std::collections::VecDeque;
 use std::fmt::Display;
 use std::rc::Rc;
 use std::time::Duration;
-
-/// The property of a failure if a Raft skips or repeats an entry where the course forbids that.
-const APPLY_ORDER: &str = "apply order";
 
 /// `Start` may wait this long for a lock or a channel. Then the script goes on without its result.
 const START_TIME: Duration = Duration::from_secs(1);
@@ -252,12 +250,12 @@ impl RaftServer for Server {
         let command = self.remote.run.commands.borrow().unique(command);
         let (run, me, term) = (Rc::clone(&self.remote.run), cx.me, self.remote.term);
         let mut answers = Some(self.remote.step(cx, &Record::new("start").with_bytes(&*command)));
-        let (mut budget, text, mut is_stalled) = (START_TIME, command.escape_ascii(), false);
+        let (mut budget, text) = (START_TIME, command.escape_ascii());
         self.started = None;
         while let Some(some) = answers {
             // `Start` itself may be the goroutine that stalls. Then messages arrive meanwhile.
             if some.iter().any(|it| it.name == "stalled") {
-                (budget, is_stalled) = (Duration::ZERO, true);
+                budget = Duration::ZERO;
             }
             self.handle(cx, some);
             let Some((_, result)) = self.started.take_if(|(returned, _)| *returned == command)
@@ -279,7 +277,8 @@ impl RaftServer for Server {
             return Ok(id);
         }
         cx.note("Start hasn't returned", format_args!("\"{text}\""));
-        if !is_stalled && self.remote.is_up() {
+        // A stall of `Start`, or of the `Make` that it waits for, isn't the solution's fault.
+        if !run.trial.schedule.may_stall && self.remote.is_up() {
             let hint = format!(
                 "`Start` of {me} hasn't returned within {START_TIME:?}. It must return at once, \
                  without waiting for other servers"

@@ -1,6 +1,7 @@
 //! Changes a report, which the simulator writes for solutions in Rust, into what a student of Go
 //! can read and golab can know.
 
+use crate::stacks::EXITS;
 use harness::run::Report;
 use harness::simulation::state_history::{Role, State, StateChange};
 use labrpc::{Event, Record};
@@ -19,12 +20,20 @@ pub(crate) const PARKED: &str = "parked";
 /// The note at the end of a park, such as `at raft/apply.go:75: (*Raft).applier`.
 pub(crate) const GOES_ON: &str = "goes on";
 
+/// The note of what `go/added/clues.go` has seen, such as `save at raft/raft.go:139: persist`. No
+/// user sees it.
+pub(crate) const CLUE: &str = "clue";
+
 /// Returns the name and the detail of the note for a line that a process has printed.
 pub(crate) fn note_of(line: &str) -> (&'static str, &str) {
     if let Some(detail) = line.strip_prefix("golab: parked ") {
         (PARKED, detail)
     } else if let Some(detail) = line.strip_prefix("golab: goes on ") {
         (GOES_ON, detail)
+    } else if let Some(detail) = line.strip_prefix("golab: clue ") {
+        (CLUE, detail)
+    } else if let Some(detail) = line.strip_prefix(EXITS) {
+        ("exits at", detail)
     } else {
         ("printed", line)
     }
@@ -98,7 +107,7 @@ fn drop_empty_records(trace: &mut Vec<Record>, failed_event: u64) {
         if is_idle {
             idle.insert(record.number);
         }
-        !is_idle && detail_of(record, STATUS).is_none()
+        !is_idle && detail_of(record, STATUS).is_none() && detail_of(record, CLUE).is_none()
     });
     let is_note = |it: &&Record| matches!(it.event, Event::Note { .. });
     let noted: BTreeSet<u64> = trace.iter().filter(is_note).map(|it| it.number).collect();

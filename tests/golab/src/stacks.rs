@@ -8,7 +8,12 @@ use std::path::Path;
 const MAX_CALLS: usize = 12;
 
 /// How many kinds of waiting goroutines are shown for a node.
-const MAX_PLACES: usize = 8;
+const MAX_PLACES: usize = 16;
+
+const MAX_LOCKS: usize = 4;
+
+/// What the runtime prints before the calls of a solution that ends its own process.
+pub(crate) const EXITS: &str = "golab: exits at ";
 
 /// The functions that make a server or a clerk, in any year.
 const MAKERS: [&str; 7] = [
@@ -29,14 +34,25 @@ struct Goroutine {
     /// Such as `raft/raft.go:120: (*Raft).Start`, the innermost first.
     calls: Vec<String>,
     is_killed: bool,
+    /// Whether it handles a request.
+    is_handler: bool,
     /// Who holds the lock for which it waits.
     holders: Vec<Holder>,
+    /// The calls at which it was last parked between two critical sections.
+    last_gap: Option<String>,
 }
 
 struct Holder {
     goroutine: String,
     /// The calls that have taken the lock.
     place: String,
+}
+
+/// The goroutines that wait at one place.
+#[derive(Default)]
+struct Waiters {
+    count: usize,
+    last_gap: Option<String>,
 }
 
 impl Goroutine {
@@ -56,6 +72,8 @@ impl Goroutine {
         let lock = note.strip_prefix("waits for goroutine ").and_then(|it| it.split_once(" at "));
         if let Some((goroutine, place)) = lock {
             self.holders.push(Holder { goroutine: goroutine.into(), place: place.into() });
+        } else if let Some(place) = note.strip_prefix("last gap at ") {
+            self.last_gap = Some(place.into());
         } else if note == "parked" || note == "busy loop" {
             self.state = note.into();
         }
@@ -86,6 +104,7 @@ fn goroutines(printed: &str, sources: &Path) -> Vec<Goroutine> {
         {
             goroutine.add_note(note);
         } else if let (Some(place), Some(goroutine)) = (line.strip_prefix('\t'), all.last_mut()) {
+            goroutine.is_handler |= function.starts_with("reflect.Value.Call(");
             if function.contains("labrpc.(*ClientEnd).Call(") {
                 goroutine.state = "in Call".to_string();
             } else {
@@ -124,6 +143,12 @@ pub(crate) fn panic(printed: &str, sources: &Path) -> Option<String> {
     let all = goroutines(&printed[start..], sources);
     let calls = all.iter().map(|it| &it.calls[..]).find(|it| !it.is_empty()).unwrap_or_default();
     Some(format!("{message:.500}{}", indented(calls)))
+}
+
+/// Says where the solution has called `log.Fatal` or `os.Exit`, if it has.
+pub(crate) fn exit(printed: &str) -> Option<String> {
+    let place = printed.rsplit_once(EXITS)?.1.lines().next()?;
+    Some(format!("your code has ended the process at {place}"))
 }
 
 /// Returns the calls of the goroutine that runs, without the innermost line, which changes.
@@ -186,23 +211,35 @@ pub(crate) fn stuck_locks(printed: &str, sources: &Path) -> Vec<String> {
         };
         sentences.insert(format!("a lock was taken at {place}, by a goroutine that {fate}"));
     }
-    sentences.into_iter().take(MAX_PLACES / 2).collect()
+    sentences.into_iter().take(MAX_LOCKS).collect()
 }
 
 /// Returns a line for each place at which goroutines wait, and then the [locks](stuck_locks). The
 /// places that hint at a deadlock are first.
 pub(crate) fn waiting(printed: &str, sources: &Path) -> Vec<String> {
-    let mut places: BTreeMap<(bool, String), usize> = BTreeMap::new();
+    let mut places: BTreeMap<(bool, String), Waiters> = BTreeMap::new();
     for goroutine in goroutines(printed, sources).iter().filter(|it| !it.is_killed) {
         if let Some(call) = goroutine.own_calls().first() {
             let state = &goroutine.state;
             let is_usual = !state.contains("Mutex") && !state.starts_with("chan send");
-            *places.entry((is_usual, format!("{call} [{state}]"))).or_default() += 1;
+            let waiters = places.entry((is_usual, format!("{call} [{state}]"))).or_default();
+            waiters.count += 1;
+            // A handler may have missed its wake-up there. Other goroutines wait as a rule.
+            if goroutine.is_handler {
+                waiters.last_gap = waiters.last_gap.take().or(goroutine.last_gap.clone());
+            }
         }
     }
     let mut lines = Vec::new();
-    for ((_, place), count) in places.into_iter().take(MAX_PLACES) {
+    let left_out = places.len().saturating_sub(MAX_PLACES);
+    for ((_, place), Waiters { count, last_gap }) in places.into_iter().take(MAX_PLACES) {
         lines.push(if count == 1 { place } else { format!("{place}, {count} times") });
+        if let Some(gap) = last_gap {
+            lines.push(format!("  earlier, it was parked between two critical sections at {gap}"));
+        }
+    }
+    if left_out > 0 {
+        lines.push(format!("and at {left_out} more"));
     }
     for sentence in stuck_locks(printed, sources) {
         lines.extend(sentence.lines().map(str::to_string));

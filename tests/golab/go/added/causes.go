@@ -32,7 +32,10 @@ func GolabBeforeLock(pc uintptr, lock **GolabLock) {
 	if place := golabPlaceOf(pc); place != nil && place.author == golabTester {
 		golabWork()
 	} else if place != nil {
+		own := &getg().golab
+		own.isInGap = own.locks <= 0 && own.unlockedIn == golab.steps+1
 		golabLockPoint(pc)
+		own.isInGap = false
 		if *lock == nil {
 			*lock = new(GolabLock)
 		}
@@ -49,6 +52,7 @@ func GolabAfterLock(lock *GolabLock, isLocked bool) {
 	}
 	getg().golab.waitsFor = nil
 	if isLocked {
+		getg().golab.locks++
 		lock.holders = append(lock.holders, golabHolder{getg().goid, golabCallers()})
 	}
 }
@@ -58,6 +62,8 @@ func GolabUnlock(lock *GolabLock) {
 	if lock == nil || len(lock.holders) == 0 {
 		return
 	}
+	own := &getg().golab
+	own.locks, own.unlockedIn = max(own.locks-1, 0), golab.steps+1
 	at, last := 0, len(lock.holders)-1
 	for at < last && lock.holders[at].goid != getg().goid {
 		at++
@@ -68,10 +74,18 @@ func GolabUnlock(lock *GolabLock) {
 
 func golabBeginPark(time int64) {
 	golab.parks++
-	getg().golab.isParked = true
+	own := &getg().golab
+	own.isParked = true
+	if own.isInGap {
+		own.lastGap = golabCallers()
+	}
 	if golab.showsParks {
 		tenths := (time + 99e3) / 100e3
-		print("golab: parked for ", tenths/10, ".", tenths%10, " ms at ")
+		print("golab: parked for ", tenths/10, ".", tenths%10, " ms ")
+		if own.isInGap {
+			print("between two critical sections ")
+		}
+		print("at ")
 		golabPrintCalls(golabCallers())
 	}
 }
@@ -88,6 +102,9 @@ func golabEndPark() {
 func golabDescribe(gp *g) {
 	if getg().m.dying > 0 {
 		golabTellProgress()
+	} else if gp == getg().m.curg {
+		// Some solutions read their own stack at each lock, for the goroutine's number.
+		return
 	}
 	if gp.golab.process.isKilled() {
 		print("golab: killed\n")
@@ -97,6 +114,10 @@ func golabDescribe(gp *g) {
 	}
 	if gp.golab.isSpinning {
 		print("golab: busy loop\n")
+	}
+	if gp.golab.lastGap[0] != 0 {
+		print("golab: last gap at ")
+		golabPrintCalls(gp.golab.lastGap)
 	}
 	if lock := gp.golab.waitsFor; lock != nil {
 		for _, holder := range lock.holders {
@@ -117,9 +138,7 @@ func golabPrintCalls(calls golabCalls) {
 		}
 		for all, call := newInlineUnwinder(function, pc-1); call.valid(); call = all.next(call) {
 			file, line := all.fileLine(call)
-			path, isInSources := stringslite.CutPrefix(file, golab.sources)
-			isOwn := isInSources && golabAuthorOf(file) == golabSolution
-			if !isOwn || all.srcFunc(call).funcID == abi.FuncIDWrapper || shown == 3 {
+			if !golabIsOwn(file) || all.srcFunc(call).funcID == abi.FuncIDWrapper || shown == 3 {
 				continue
 			}
 			if shown > 0 {
@@ -127,13 +146,20 @@ func golabPrintCalls(calls golabCalls) {
 			}
 			shown++
 			name, types, rest := funcNamePiecesForPrint(all.srcFunc(call).name())
-			print(path, ":", line, ": ", golabWithoutPackage(name), types, rest)
+			print(file[len(golab.sources):], ":", line, ": ", golabWithoutPackage(name), types, rest)
 		}
 	}
 	if shown == 0 {
 		print("a place in another module")
 	}
 	print("\n")
+}
+
+// golabIsOwn reports whether the student has written a file.
+func golabIsOwn(file string) bool {
+	isProvided := stringslite.HasSuffix(file, "/persister.go") || stringslite.HasSuffix(file, "/golab.go")
+	isInSources := stringslite.HasPrefix(file, golab.sources)
+	return isInSources && !isProvided && golabAuthorOf(file) == golabSolution
 }
 
 // golabWithoutPackage shortens a name such as "6.5840/raft.(*Raft).Start".

@@ -72,6 +72,13 @@ type golabG struct {
 	isSpinning    bool
 	isParked      bool
 	waitsFor      *GolabLock
+	// The locks of the solution that it holds.
+	locks int
+	// One more than the step in which it has last unlocked, or 0 after a channel operation.
+	unlockedIn uint64
+	// Whether it is between two critical sections, and where it was last parked in such a gap.
+	isInGap bool
+	lastGap golabCalls
 	// Its operations, if it is a client of a test.
 	operations golabRate
 }
@@ -133,6 +140,7 @@ func init() {
 	// Most goroutines encode a message, for which a smaller stack would have to grow.
 	startingStackSize = 16 << 10
 	golabInitTest()
+	golabInitClues()
 	golab.isOn = true
 }
 
@@ -246,6 +254,7 @@ func GolabPoint(pc uintptr) {
 		return
 	}
 	place.visits++
+	getg().golab.unlockedIn = 0
 	// With a lock, a stall would stop the whole server. Rare places, such as that of winning an
 	// election, get about as many stalls as those that run all the time.
 	canStall := golab.mayStall && !golab.isCalm && golab.locked <= 0 && faketime > golab.stallEnd

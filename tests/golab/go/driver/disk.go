@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"reflect"
+	"runtime"
 	"slices"
 
 	persister "6.5840/persister"
@@ -54,6 +55,11 @@ func noteSave(state, snapshot []byte) {
 		savedSnapshot = append(savedSnapshot[:0], snapshot...)
 	} else if bytes.Equal(state, savedState) {
 		return
+	}
+	if len(state) < len(savedState) && !next.hasSnapshot {
+		runtime.GolabClue("trim")
+	} else {
+		runtime.GolabClue("save")
 	}
 	savedState = append(savedState[:0], state...)
 	if last := len(saves) - 1; last >= 0 && !saves[last].hasSnapshot && !next.hasSnapshot {

@@ -41,6 +41,7 @@ func init() {
 
 func bootRaft(start *boot) {
 	applyCh := make(chan raftapi.ApplyMsg)
+	runtime.GolabWatchSenders(reflect.ValueOf(applyCh).UnsafePointer())
 	a := &applier{every: start.limit, isConditional: start.rest.text() == "true"}
 	waitsForMake := start.rest.text() == "true"
 	a.snapshots = make(chan snapshot, 1024)

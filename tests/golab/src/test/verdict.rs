@@ -136,6 +136,7 @@ fn explain(test: &str, printed: &str, end: End, sources: &Path) -> Failure {
     };
     let dump = if at_failure.is_empty() { after } else { at_failure };
     let mut causes = Vec::from_iter(stacks::unreturned(dump, sources));
+    causes.extend(stacks::exit(before));
     causes.extend(dump.lines().filter_map(|it| it.strip_prefix("golab: hint: ")).map(String::from));
     if !message.starts_with("panic: ") {
         causes.extend(stacks::stuck_locks(dump, sources));

@@ -83,7 +83,7 @@ fn a_changed_skeleton_is_not_unsafe() {
 fn the_trace_has_plain_words() {
     let text = golab(&or_skip!(course()), &[], "replay double_vote_2x --seed 0", 0);
     assert_has(&text, &["clock stands still", "holds messages back"]);
-    assert_lacks(&text, &["ppm", "clogged", "** idle", "** status"]);
+    assert_lacks(&text, &["ppm", "clogged", "** clue", "** idle", "** status"]);
 }
 
 #[test]
