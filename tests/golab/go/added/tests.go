@@ -29,6 +29,8 @@ const (
 	// The first operations of a test come faster. One test demands 100 within four seconds.
 	golabEarlyOperations          = 400
 	golabEarlyOperationsPerWindow = 10
+	// A clerk that isn't written yet returns without a request, and a test may try again for ever.
+	golabOperationsWithoutRequest = 100
 	golabChecksPerMillisecond     = 1000
 	// With more parks than about this, a busy server would only stand still.
 	golabParksPerWindow = 30
@@ -50,6 +52,8 @@ var golabTest struct {
 	// The locks of the tester.
 	locks              uint64
 	checks, operations uint64
+	// The operations since the last request.
+	idleOperations int
 	// Whether a server has crashed since the last restart, and whether a restart waits for the parks.
 	hasCrashed, isRestarting bool
 	// When the test has failed, or 0.
@@ -190,6 +194,7 @@ func golabSleep(time int64) {
 
 // GolabRequest is called when the network takes a request.
 func GolabRequest() {
+	golabTest.idleOperations = 0
 	var mean uint64 = golabFastRequest
 	if golabTest.isMeasured {
 		mean = golabMeasuredRequest
@@ -202,6 +207,9 @@ func GolabRequest() {
 // GolabOperation is called by the method that counts a client's operations. Since 2025, the tester
 // also counts those of the solution's own clerks, which aren't paced.
 func GolabOperation() {
+	if golabTest.idleOperations++; golabTest.idleOperations%golabOperationsWithoutRequest == 0 {
+		timeSleep(golabWindow)
+	}
 	_, file, _, _ := Caller(2)
 	isClient := stringslite.HasSuffix(file, "_test.go") || stringslite.HasSuffix(file, "/porcupine.go")
 	if !isClient || golabTest.isMeasured {

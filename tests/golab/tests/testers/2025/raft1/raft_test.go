@@ -30,6 +30,14 @@ func TestOperationsTakeTime(t *testing.T) {
 	}
 }
 
+func TestOperationsWithoutRequestsTakeTime(t *testing.T) {
+	var cfg tester.Config
+	forSeconds(100, cfg.Retry)
+	if cfg.Operations > 100_000 {
+		t.Fatalf("%d operations", cfg.Operations)
+	}
+}
+
 func TestCheckerGivesUp(t *testing.T) {
 	forSeconds(1, models.Model.Step)
 	fmt.Println("info: linearizability check timed out, assuming history is ok")

@@ -7,3 +7,8 @@ type Config struct {
 func (cfg *Config) Op() {
 	cfg.Operations++
 }
+
+// Retry is an operation that the tester makes by itself.
+func (cfg *Config) Retry() {
+	cfg.Op()
+}
