@@ -40,7 +40,7 @@ pub(crate) fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathB
     change_persister(course, &mut overlay)?;
     change_generators(&mut overlay)?;
     add_driver(course, lab, &mut overlay)?;
-    let built = overlay.build(package, &["build", "-race=false"], DRIVER)?;
+    let built = overlay.build(package, &["build", "-race=false"], DRIVER, None)?;
     built.map_err(|message| explain(course, package, &message))
 }
 

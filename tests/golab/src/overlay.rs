@@ -4,12 +4,13 @@
 use crate::course::Course;
 use crate::edits::{ADDED, EDITED, Edit, apply};
 use crate::syntax::{read_source, write};
-use crate::toolchain::{self, Toolchain, run};
+use crate::toolchain::{self, Toolchain, errors_within, run};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 /// The argument of `go build -overlay`.
 #[derive(Serialize)]
@@ -89,6 +90,7 @@ impl<'a> Overlay<'a> {
         name: &str,
         words: &[&str],
         package: &str,
+        time_limit: Option<Duration>,
     ) -> Result<Result<PathBuf, String>, String> {
         let (program, list) = (self.folder.join("program"), self.folder.join("overlay.json"));
         let json = serde_json::to_string(self);
@@ -106,11 +108,15 @@ impl<'a> Overlay<'a> {
         build.args(words);
         build.args(["-tags=faketime", "-trimpath=false", "-buildvcs=false", "-ldflags=-s -w"]);
         build.arg("-overlay").arg(list).arg("-o").arg(&program).arg(format!("./{package}"));
-        let output = run(&mut build)?;
-        if output.status.success() {
-            return Ok(Ok(program));
-        }
-        Ok(Err(self.with_original_names(String::from_utf8_lossy(&output.stderr).trim_end())))
+        let errors = match time_limit {
+            Some(limit) => errors_within(limit, build)?,
+            None => {
+                let output = run(&mut build)?;
+                if output.status.success() { None } else { Some(output.stderr) }
+            }
+        };
+        let Some(errors) = errors else { return Ok(Ok(program)) };
+        Ok(Err(self.with_original_names(String::from_utf8_lossy(&errors).trim_end())))
     }
 
     fn command(&self) -> Command {

@@ -103,8 +103,9 @@ fn run(arguments: &Arguments, results: &mut Results) -> Result<(), String> {
     results.seeds = arguments.seeds().collect();
     let mut tests = Vec::new();
     for package in packages(&course, &here, &arguments.packages)? {
-        let found = build::compile(&course, &package, arguments, scratch.path())
-            .and_then(|program| runner.list(&package, &program));
+        let found =
+            build::compile(&course, &package, arguments, scratch.path(), runner.time_left())
+                .and_then(|program| runner.list(&package, &program));
         match found {
             _ if runner.ending().is_some() => break,
             Ok(found) => tests.extend(found),

@@ -1,9 +1,11 @@
 //! Runs the user's Go.
 
 use crate::edits::GO_VERSIONS;
+use process::child::{End, Limits, communicate};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::time::Duration;
 
 /// An installation of Go that isn't too old.
 pub(crate) struct Toolchain {
@@ -48,6 +50,14 @@ pub(crate) fn run(go: &mut Command) -> Result<Output, String> {
         ErrorKind::NotFound => format!("`go` is not on the PATH; {}", advice()),
         _ => format!("cannot start `go`: {error}"),
     })
+}
+
+/// Runs a build, and returns its errors if it fails. At the limit, its compilers end too.
+pub(crate) fn errors_within(limit: Duration, go: Command) -> Result<Option<Vec<u8>>, String> {
+    let limits = Limits { cpu: Duration::MAX, real: limit, memory: u64::MAX };
+    let output = communicate(go, &[], limits, 1 << 20, false);
+    let output = output.map_err(|error| format!("cannot start `go`: {error}"))?;
+    Ok(if output.end == End::Exited(0) { None } else { Some(output.stderr) })
 }
 
 /// Returns the standard output of a command that must succeed. An error calls it `name`.

@@ -9,6 +9,7 @@ use crate::overlay::Overlay;
 use crate::syntax::{File, Method};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// A call that the tester must make first in a method. `go/added/tests.go` explains each.
 struct Hook {
@@ -73,6 +74,7 @@ pub(super) fn compile(
     package: &str,
     arguments: &Arguments,
     scratch: &Path,
+    time_left: Option<Duration>,
 ) -> Result<PathBuf, String> {
     let mut overlay = Overlay::new(course, scratch)?;
     let mut changes = Changes::new();
@@ -97,7 +99,7 @@ pub(super) fn compile(
         overlay.put(course.sources.join(path), &source)?;
     }
     let race = if arguments.race { "-race" } else { "-race=false" };
-    let built = overlay.build(package, &["test", "-c", "-vet=off", race], package)?;
+    let built = overlay.build(package, &["test", "-c", "-vet=off", race], package, time_left)?;
     built.map_err(|message| {
         if message.starts_with("# runtime/cgo") {
             return format!("-race needs a C compiler; install gcc, or set CC:\n{message}");

@@ -100,7 +100,7 @@ fn work_takes_time_and_a_checker_that_gives_up_is_named() {
     let copy = or_skip!(repository_of("2025"));
     assert_has(
         &golab(copy.path(), &[], "test ./... -seeds 1", 0),
-        &["1 of 1 not checked for linearizability", "7 tests, 1 seed: 6 passed, 1 skipped"],
+        &["1 of 1 not checked for linearizability", "8 tests, 1 seed: 7 passed, 1 skipped"],
     );
     edit(&copy, "tester1/config.go", "Op()", "Count()");
     let text = golab(copy.path(), &[], "test", 2);
@@ -213,6 +213,12 @@ fn a_beginner_gets_a_beginners_reason() {
         (
             "raft.go",
             "go rf.applier()",
+            "log.Fatal(\"invalid\")",
+            "your code has ended the process at raft/raft.go:80: Make",
+        ),
+        (
+            "raft.go",
+            "go rf.applier()",
             "go func() { for at := 0; ; at++ {} }()",
             "without blocking",
         ),
@@ -277,6 +283,37 @@ fn a_teacher_has_own_tests_and_always_this_runs_results() {
     assert_eq!(read_json(copy.path())["tests"], Value::Array(Vec::new()));
     golab(copy.path(), &[], "test raft -time-limit 1ms -tests . -json results.json", 1);
     assert_eq!(read_json(copy.path())["ending"], "time_limit");
+}
+
+#[test]
+fn the_time_limit_ends_a_compiler_too() {
+    let (copy, folder) = (or_skip!(copy_of_course()), tempfile::tempdir().unwrap());
+    let script = "if [ $1 = test ]; then sleep 600; touch finished; fi; exec go \"$@\"";
+    let path = fake_go(&folder, script);
+    golab(copy.path(), &[("PATH", &path)], "test raft -time-limit 3s -json results.json", 1);
+    assert_eq!(read_json(copy.path())["ending"], "time_limit");
+    assert!(!copy.path().join("src/finished").exists());
+}
+
+#[test]
+fn the_race_detector_names_both_accesses() {
+    let copy = or_skip!(copy_of_course());
+    let compiler = [("CC", "cc")];
+    assert_has(&golab(copy.path(), &compiler, "test raft -run Basic -race", 0), &["1 passed"]);
+    edit(&copy, "raft/raft.go", "go rf.applier()", "go rf.applier(); go func() { rf.term += 0 }()");
+    let text = golab(copy.path(), &compiler, "test raft -run Basic -race -seed 0", 1);
+    assert_has(&text, &["data race", "raft/raft.go:80: Make.func1"]);
+}
+
+/// The tests change logs at random, also through their pointers, and decode each encoding.
+#[test]
+fn what_gob_keeps_changes_no_message() {
+    let copy = or_skip!(copy_of_course());
+    add(&copy, "raft/gob_test.go", include_str!("../gob/gob_test.go"));
+    for path in [std::env::var("PATH").unwrap(), or_skip!(path_with_oldest_go())] {
+        let text = golab(copy.path(), &[("PATH", &path)], "test raft -run Gob", 0);
+        assert_has(&text, &["2 tests, 4 seeds: 2 passed"]);
+    }
 }
 
 #[test]
