@@ -5,6 +5,7 @@ use crate::edits::Edit;
 use crate::overlay::Overlay;
 use crate::results::wait_for_signal;
 use crate::syntax::{File, Method, Type, go_files, read_source};
+use crate::toolchain::run;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
@@ -40,7 +41,7 @@ pub(crate) fn compile(course: &Course, lab: Lab, scratch: &Path) -> Result<PathB
     change_persister(course, &mut overlay)?;
     change_generators(&mut overlay)?;
     add_driver(course, lab, &mut overlay)?;
-    let built = overlay.build(package, &["build", "-race=false"], DRIVER, None)?;
+    let built = overlay.build(package, &["build", "-race=false"], DRIVER, run)?;
     built.map_err(|message| explain(course, package, &message))
 }
 

@@ -138,6 +138,7 @@ pub(crate) const EDITED: &[(&str, &[Edit])] = &[
         &[
             Append("type Decoder struct {", " golab *golabKnowledge;"),
             Replace("dec.wireType = make(", "dec.golabBegin() // "),
+            Append("defer dec.mutex.Unlock()", "; defer dec.golabEndValue()"),
             Replace("dec.decoderCache = make(", "// "),
             Replace("dec.ignorerCache = make(", "// "),
             Replace("wire := new(wireType)", "dec.golabReadType(id); return; var wire *wireType"),

@@ -80,10 +80,7 @@ fn suspect_places(failure: &Failure, trace: &[Record]) -> Vec<String> {
     }
     found.extend(places::save_without_snapshot(trace));
     found.extend(places::outdated_gaps(trace));
-    // The latest parks are only a guess.
-    if found.is_empty() || failure.property == APPLY_ORDER {
-        found.extend(places::latest_parks(failure, trace));
-    }
+    found.extend(places::latest_parks(failure, trace));
     found
 }
 

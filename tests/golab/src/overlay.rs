@@ -4,13 +4,12 @@
 use crate::course::Course;
 use crate::edits::{ADDED, EDITED, Edit, apply};
 use crate::syntax::{read_source, write};
-use crate::toolchain::{self, Toolchain, errors_within, run};
+use crate::toolchain::{self, Toolchain};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
+use std::process::{Command, Output};
 
 /// The argument of `go build -overlay`.
 #[derive(Serialize)]
@@ -83,14 +82,14 @@ impl<'a> Overlay<'a> {
         self.replacements.insert(file, PathBuf::new());
     }
 
-    /// Runs `go` with these words on the package in a folder. Returns the program, or else Go's
-    /// message. A user who waits sees `name`.
+    /// Lets `run` run `go` with these words on the package in a folder. Returns the program, or
+    /// else Go's message. A user who waits sees `name`.
     pub(crate) fn build(
         &self,
         name: &str,
         words: &[&str],
         package: &str,
-        time_limit: Option<Duration>,
+        run: impl FnOnce(&mut Command) -> Result<Output, String>,
     ) -> Result<Result<PathBuf, String>, String> {
         let (program, list) = (self.folder.join("program"), self.folder.join("overlay.json"));
         let json = serde_json::to_string(self);
@@ -108,15 +107,12 @@ impl<'a> Overlay<'a> {
         build.args(words);
         build.args(["-tags=faketime", "-trimpath=false", "-buildvcs=false", "-ldflags=-s -w"]);
         build.arg("-overlay").arg(list).arg("-o").arg(&program).arg(format!("./{package}"));
-        let errors = match time_limit {
-            Some(limit) => errors_within(limit, build)?,
-            None => {
-                let output = run(&mut build)?;
-                if output.status.success() { None } else { Some(output.stderr) }
-            }
-        };
-        let Some(errors) = errors else { return Ok(Ok(program)) };
-        Ok(Err(self.with_original_names(String::from_utf8_lossy(&errors).trim_end())))
+        // A build that is killed leaves its temporary files there.
+        let output = run(build.env("GOTMPDIR", &self.folder))?;
+        if output.status.success() {
+            return Ok(Ok(program));
+        }
+        Ok(Err(self.with_original_names(String::from_utf8_lossy(&output.stderr).trim_end())))
     }
 
     fn command(&self) -> Command {

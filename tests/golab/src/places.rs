@@ -9,6 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How many places a paragraph shows.
 const MAX_PLACES: usize = 5;
 
+/// How many of the latest parks are shown. They are only a guess.
+const MAX_PARKS: usize = 3;
+
 /// What the note of a park has if its goroutine has just unlocked, and is about to lock.
 const IN_GAP: &str = "between two critical sections";
 
@@ -100,8 +103,8 @@ pub(crate) fn save_without_snapshot(trace: &[Record]) -> Option<String> {
             }
         }
     }
-    let title = "A server has saved a trimmed log without the new snapshot, and then crashed. \
-                 Save both in one call. It saved the log here";
+    let title = "Before a crash, a server has saved a shorter state with the same snapshot. If that \
+                 was a trimmed log, save it in one call with the new snapshot";
     paragraph(title, lines)
 }
 
@@ -177,7 +180,7 @@ pub(crate) fn latest_parks(failure: &Failure, trace: &[Record]) -> Option<String
     }
     let mut parks = Vec::from_iter(places);
     parks.sort_by_key(|(_, (latest, ..))| *latest);
-    let lines = parks.into_iter().rev().map(|((node, place), (_, event, time))| {
+    let lines = parks.into_iter().rev().take(MAX_PARKS).map(|((node, place), (_, event, time))| {
         format!("{node} at event {event}, {time} at {place}")
     });
     paragraph("If this is a race, its gap may be where a goroutine was last parked", lines)

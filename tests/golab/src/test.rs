@@ -76,7 +76,7 @@ pub(crate) fn main(words: Vec<OsString>) -> u8 {
         Err(error) => Err(error.to_string().trim_start_matches("error: ").trim_end().into()),
     };
     if IS_INTERRUPTED.load(Relaxed) {
-        // The signal has also reached the compiler, whose error means nothing.
+        // The signal has also ended `go`, whose error means nothing.
         results.ending = Ending::Interrupted;
     } else if let Err(why) = outcome {
         results.add_error(why);
@@ -101,13 +101,12 @@ fn run(arguments: &Arguments, results: &mut Results) -> Result<(), String> {
     results.year = Some(course.year);
     results.go = Some(Toolchain::find(&course.sources)?.version);
     results.seeds = arguments.seeds().collect();
-    let mut tests = Vec::new();
+    let (mut tests, is_ended) = (Vec::new(), || runner.ending().is_some());
     for package in packages(&course, &here, &arguments.packages)? {
-        let found =
-            build::compile(&course, &package, arguments, scratch.path(), runner.time_left())
-                .and_then(|program| runner.list(&package, &program));
+        let found = build::compile(&course, &package, arguments, scratch.path(), &is_ended)
+            .and_then(|program| runner.list(&package, &program));
         match found {
-            _ if runner.ending().is_some() => break,
+            _ if is_ended() => break,
             Ok(found) => tests.extend(found),
             Err(why) => results.add_error(why),
         }

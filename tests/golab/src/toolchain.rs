@@ -1,10 +1,12 @@
 //! Runs the user's Go.
 
 use crate::edits::GO_VERSIONS;
-use process::child::{End, Limits, communicate};
-use std::io::ErrorKind;
+use rustix::process::{Pid, Signal, kill_process_group};
+use std::io::{self, ErrorKind};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
+use std::thread;
 use std::time::Duration;
 
 /// An installation of Go that isn't too old.
@@ -46,18 +48,32 @@ pub(crate) fn go(folder: &Path) -> Command {
 }
 
 pub(crate) fn run(go: &mut Command) -> Result<Output, String> {
-    go.output().map_err(|error| match error.kind() {
-        ErrorKind::NotFound => format!("`go` is not on the PATH; {}", advice()),
-        _ => format!("cannot start `go`: {error}"),
+    go.output().map_err(|it| cannot_start(&it))
+}
+
+/// Does what [`run`] does, but ends `go` and its compilers as soon as `is_ended` returns true.
+#[allow(clippy::disallowed_methods, reason = "a compiler takes real time")]
+pub(crate) fn run_until(go: &mut Command, is_ended: &dyn Fn() -> bool) -> Result<Output, String> {
+    let child = go.process_group(0).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let child = child.map_err(|it| cannot_start(&it))?;
+    let group = Pid::from_child(&child);
+    thread::scope(|scope| {
+        let waiter = scope.spawn(|| child.wait_with_output());
+        while !waiter.is_finished() {
+            if is_ended() {
+                let _ = kill_process_group(group, Signal::KILL);
+            }
+            thread::sleep(Duration::from_millis(10));
+        }
+        waiter.join().expect("waiting doesn't panic").map_err(|it| cannot_start(&it))
     })
 }
 
-/// Runs a build, and returns its errors if it fails. At the limit, its compilers end too.
-pub(crate) fn errors_within(limit: Duration, go: Command) -> Result<Option<Vec<u8>>, String> {
-    let limits = Limits { cpu: Duration::MAX, real: limit, memory: u64::MAX };
-    let output = communicate(go, &[], limits, 1 << 20, false);
-    let output = output.map_err(|error| format!("cannot start `go`: {error}"))?;
-    Ok(if output.end == End::Exited(0) { None } else { Some(output.stderr) })
+fn cannot_start(error: &io::Error) -> String {
+    match error.kind() {
+        ErrorKind::NotFound => format!("`go` is not on the PATH; {}", advice()),
+        _ => format!("cannot start `go`: {error}"),
+    }
 }
 
 /// Returns the standard output of a command that must succeed. An error calls it `name`.

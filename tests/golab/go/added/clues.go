@@ -51,18 +51,15 @@ func golabOnSend(channel *hchan, sender *g) {
 // golabOnRange is called at the start of each loop over a map with several keys.
 func golabOnRange() {
 	calls := golabCallers()
-	if golabClues.nranges == len(golabClues.ranges) {
-		return
-	}
 	for _, known := range golabClues.ranges[:golabClues.nranges] {
 		if known == calls {
 			return
 		}
 	}
-	golabClues.ranges[golabClues.nranges] = calls
-	golabClues.nranges++
 	// The order in which gob and fmt read a map is no mistake.
-	if golabIsOwn(golabCaller(calls, "reflect/")) {
+	if golabClues.nranges < len(golabClues.ranges) && golabIsOwn(golabCaller(calls, "reflect/")) {
+		golabClues.ranges[golabClues.nranges] = calls
+		golabClues.nranges++
 		golabPrintClue("range", calls)
 	}
 }

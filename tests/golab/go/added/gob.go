@@ -7,6 +7,7 @@ package gob
 import (
 	"bytes"
 	"internal/race"
+	"io"
 	"maps"
 	"reflect"
 )
@@ -19,6 +20,8 @@ type golabKnowledge struct {
 	// The last of these descriptions, and the number of its type.
 	description []byte
 	id          typeId
+	// Whether the description has ended its message. gob then accepts it without its last bytes.
+	isLast bool
 	// What a decoder knows after one more description.
 	next []*golabKnowledge
 }
@@ -27,7 +30,7 @@ type golabKnowledge struct {
 const golabMostSharedTypes = 64
 
 var (
-	golabIgnorance  = golabNewKnowledge(nil)
+	golabIgnorance  = golabNewKnowledge(map[typeId]*wireType{})
 	golabWireEngine **decEngine
 )
 
@@ -51,7 +54,7 @@ func (dec *Decoder) golabKnow(known *golabKnowledge) {
 // golabBegin is called for each new decoder. The race detector would report shared knowledge.
 func (dec *Decoder) golabBegin() {
 	if race.Enabled {
-		dec.golabKnow(golabNewKnowledge(nil))
+		dec.golabKnow(golabNewKnowledge(map[typeId]*wireType{}))
 	} else {
 		dec.golabKnow(golabIgnorance)
 	}
@@ -61,7 +64,8 @@ func (dec *Decoder) golabBegin() {
 func (dec *Decoder) golabReadType(id typeId) {
 	unread := dec.buf.Bytes()
 	for _, known := range dec.golab.next {
-		if known.id == id && bytes.HasPrefix(unread, known.description) {
+		hasSameEnd := !known.isLast || len(unread) == len(known.description)
+		if known.id == id && hasSameEnd && bytes.HasPrefix(unread, known.description) {
 			dec.buf.Drop(len(known.description))
 			dec.golabKnow(known)
 			return
@@ -71,13 +75,21 @@ func (dec *Decoder) golabReadType(id typeId) {
 	if dec.decodeValue(tWireType, reflect.ValueOf(wire)); dec.err != nil {
 		return
 	}
-	known := golabNewKnowledge(map[typeId]*wireType{id: wire})
-	maps.Copy(known.types, dec.wireType)
+	known := golabNewKnowledge(maps.Clone(dec.wireType))
+	known.types[id], known.isLast = wire, dec.buf.Len() == 0
 	known.id, known.description = id, bytes.Clone(unread[:len(unread)-dec.buf.Len()])
 	if len(known.types) <= golabMostSharedTypes {
 		dec.golab.next = append(dec.golab.next, known)
 	}
 	dec.golabKnow(known)
+}
+
+// golabEndValue is called after each value. An error may have left an engine half compiled.
+func (dec *Decoder) golabEndValue() {
+	if dec.err != nil && dec.err != io.EOF {
+		clear(dec.golab.engines)
+		clear(dec.golab.ignorers)
+	}
 }
 
 func golabIsWireType(id typeId, info *userTypeInfo) bool {

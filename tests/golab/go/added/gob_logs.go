@@ -83,7 +83,7 @@ func golabEncodeLog(state *encoderState, slice reflect.Value, op encOp, indir in
 		element, wasSeen := slice.Index(at), entry.wasSeen
 		*entry = golabEntry{wasSeen: true}
 		isKept := wasSeen && entry.watch(element) && sent.has(entry.types, state.enc)
-		if element = encIndirect(element, indir); !valid(element) {
+		if element = encIndirect(element, indir); indir > 0 && !valid(element) {
 			errorf("encodeArray: nil element")
 		}
 		before := buffer.Len()
@@ -143,6 +143,11 @@ func (entry *golabEntry) isUnchanged() bool {
 
 // watch adds the regions and the types of a value. It returns false if a change could go unnoticed.
 func (entry *golabEntry) watch(value reflect.Value) bool {
+	// A type that encodes itself may read anything. Those of these two packages read only themselves.
+	if info, err := validUserType(value.Type()); err != nil || info.externalEnc != 0 {
+		path := value.Type().PkgPath()
+		return path == "time" || path == "github.com/google/uuid"
+	}
 	switch value.Kind() {
 	case reflect.Map:
 		return value.IsNil()
@@ -156,7 +161,8 @@ func (entry *golabEntry) watch(value reflect.Value) bool {
 		return entry.watchElements(value)
 	case reflect.Struct:
 		for at := range value.NumField() {
-			if !entry.watch(value.Field(at)) {
+			// gob leaves out unexported fields.
+			if field := value.Field(at); field.CanInterface() && !entry.watch(field) {
 				return false
 			}
 		}
@@ -165,7 +171,7 @@ func (entry *golabEntry) watch(value reflect.Value) bool {
 }
 
 func (entry *golabEntry) watchElements(value reflect.Value) bool {
-	if value.Type().Elem().Kind() <= reflect.Complex128 {
+	if element := value.Type().Elem(); element.Kind() <= reflect.Complex128 && element.PkgPath() == "" {
 		return true
 	}
 	for at := range value.Len() {
@@ -178,7 +184,7 @@ func (entry *golabEntry) watchElements(value reflect.Value) bool {
 
 // addRegion takes a pointer or a slice.
 func (entry *golabEntry) addRegion(value reflect.Value) bool {
-	if len(entry.regions) == golabMostRegions || !value.CanInterface() {
+	if len(entry.regions) == golabMostRegions {
 		return false
 	}
 	var region golabRegion

@@ -205,7 +205,7 @@ func GolabRequest() {
 }
 
 // GolabOperation is called by the method that counts a client's operations. Since 2025, the tester
-// also counts those of the solution's own clerks, which aren't paced.
+// also counts those of the solution's own clerks, which wait only if they make no requests.
 func GolabOperation() {
 	if golabTest.idleOperations++; golabTest.idleOperations%golabOperationsWithoutRequest == 0 {
 		timeSleep(golabWindow)

@@ -7,9 +7,9 @@ use crate::edits::Edit::{self, Replace, ReplaceAll};
 use crate::edits::apply;
 use crate::overlay::Overlay;
 use crate::syntax::{File, Method};
+use crate::toolchain::run_until;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// A call that the tester must make first in a method. `go/added/tests.go` explains each.
 struct Hook {
@@ -74,7 +74,7 @@ pub(super) fn compile(
     package: &str,
     arguments: &Arguments,
     scratch: &Path,
-    time_left: Option<Duration>,
+    is_ended: &dyn Fn() -> bool,
 ) -> Result<PathBuf, String> {
     let mut overlay = Overlay::new(course, scratch)?;
     let mut changes = Changes::new();
@@ -99,7 +99,8 @@ pub(super) fn compile(
         overlay.put(course.sources.join(path), &source)?;
     }
     let race = if arguments.race { "-race" } else { "-race=false" };
-    let built = overlay.build(package, &["test", "-c", "-vet=off", race], package, time_left)?;
+    let words = ["test", "-c", "-vet=off", race];
+    let built = overlay.build(package, &words, package, |go| run_until(go, is_ended))?;
     built.map_err(|message| {
         if message.starts_with("# runtime/cgo") {
             return format!("-race needs a C compiler; install gcc, or set CC:\n{message}");

@@ -107,18 +107,13 @@ impl<'a> Runner<'a> {
         self.is_stopped.store(true, Relaxed);
     }
 
-    /// Returns what is left of the user's limit of real time.
-    pub(super) fn time_left(&self) -> Option<Duration> {
-        self.arguments.time_limit.map(|it| it.saturating_sub(self.began.elapsed()))
-    }
-
     /// Returns why no run goes on.
     pub(super) fn ending(&self) -> Option<Ending> {
         if IS_INTERRUPTED.load(Relaxed) {
             Some(Ending::Interrupted)
         } else if self.is_stopped.load(Relaxed) {
             Some(Ending::Stopped)
-        } else if self.time_left() == Some(Duration::ZERO) {
+        } else if self.arguments.time_limit.is_some_and(|it| self.began.elapsed() > it) {
             Some(Ending::TimeLimit)
         } else {
             None

@@ -312,7 +312,7 @@ fn what_gob_keeps_changes_no_message() {
     add(&copy, "raft/gob_test.go", include_str!("../gob/gob_test.go"));
     for path in [std::env::var("PATH").unwrap(), or_skip!(path_with_oldest_go())] {
         let text = golab(copy.path(), &[("PATH", &path)], "test raft -run Gob", 0);
-        assert_has(&text, &["2 tests, 4 seeds: 2 passed"]);
+        assert_has(&text, &["4 tests, 4 seeds: 4 passed"]);
     }
 }
 

@@ -119,6 +119,45 @@ func TestGobSeesEachChangeOfALog(t *testing.T) {
 	}
 }
 
+// gobCounter encodes how often it has been encoded.
+type gobCounter struct{ Unused int }
+
+var gobCount int
+
+func (*gobCounter) GobEncode() ([]byte, error) {
+	gobCount++
+	return nil, nil
+}
+
+func TestGobAlwaysAsksATypeThatEncodesItself(t *testing.T) {
+	counters := make([]*gobCounter, 40)
+	counters[1] = new(gobCounter)
+	for range 5 {
+		if err := gob.NewEncoder(new(bytes.Buffer)).Encode(counters); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if gobCount != 5*len(counters) {
+		t.Fatalf("%d calls", gobCount)
+	}
+}
+
+func TestGobForgetsADamagedStream(t *testing.T) {
+	type fresh struct{ Number int }
+	var stream bytes.Buffer
+	if err := gob.NewEncoder(&stream).Encode(fresh{7}); err != nil {
+		t.Fatal(err)
+	}
+	// The first message describes the type. It loses its last byte.
+	length := int(stream.Bytes()[0])
+	damaged := slices.Delete(bytes.Clone(stream.Bytes()), length, length+1)
+	damaged[0]--
+	_ = gob.NewDecoder(bytes.NewReader(damaged)).Decode(new(fresh))
+	if err := gob.NewDecoder(&stream).Decode(new(fresh)); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestGobNeedsTheTypesInEachStream(t *testing.T) {
 	var stream bytes.Buffer
 	encoder := gob.NewEncoder(&stream)
