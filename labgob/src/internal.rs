@@ -37,6 +37,12 @@ pub fn encode_number(number: u64, buffer: &mut Vec<u8>) {
     if number < ONE_BYTE.into() { buffer.push(number as u8) } else { large(number, buffer) }
 }
 
+/// Does what [`encoded_len`](crate::encoded_len) does, faster for small numbers.
+#[inline]
+pub fn number_len(number: u64) -> usize {
+    if number < ONE_BYTE.into() { 1 } else { crate::encoded_len(&number) }
+}
+
 /// Does what [`decode_prefix`] does, faster for small numbers.
 #[inline]
 pub fn decode_number(bytes: &[u8]) -> Option<(u64, &[u8])> {

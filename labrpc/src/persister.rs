@@ -371,7 +371,9 @@ impl Disk {
     #[inline]
     fn begin_log_write(&mut self, from: u64) {
         self.begin_write(move |disk| replaced_from(&disk.records, from));
-        self.writes.log_from = Some(self.writes.log_from.map_or(from, |lowest| lowest.min(from)));
+        if self.writes.log_from.is_none_or(|lowest| from < lowest) {
+            self.writes.log_from = Some(from);
+        }
         if let Some(syncs) = &mut self.syncs {
             syncs.on_log_write(from);
         }

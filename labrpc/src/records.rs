@@ -1,71 +1,99 @@
 //! The log of a simulated disk.
 
 use std::collections::VecDeque;
+use std::mem;
+use std::ops::Range;
 
 /// The maximum length of a chunk of the log. Only a chunk with a single, longer record can exceed
 /// it.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// How many unused chunks a trim frees at most: those of a server's usual log. Each append frees one more.
+/// How many unused chunks a trim frees at most: those of a server's usual log. Each append frees
+/// one more. Freeing hundreds at once could take too long for a step.
 const FREE_AT_ONCE: usize = 64;
-
-/// A trim leaves room for the offsets of this many records, or of a log that is this many times longer.
-const KEPT_OFFSETS: usize = 1 << 16;
-const KEPT_GROWTH: usize = 32;
 
 /// The records of a log, one after the other in a few large chunks. So an append rarely allocates
 /// memory, a clone doesn't allocate for each record, and no change of a long log moves more than a
 /// chunk.
 #[derive(Clone)]
 pub(crate) struct Records {
+    /// The index of the first record. The first chunk may still have earlier ones.
     pub first: u64,
-    /// The offset at which each record starts. Offsets go on from one chunk to the next.
-    starts: VecDeque<u64>,
-    /// The chunks before `last`. The first few may be unused: see [`Records::free_chunks`].
+    /// The chunks before `last`.
     full: VecDeque<Chunk>,
     last: Chunk,
+    /// The chunks that were trimmed, and aren't freed yet.
+    unused: Vec<Chunk>,
 }
 
 #[derive(Clone, Default)]
 struct Chunk {
-    /// The offset of the first byte. It grows when bytes are removed from the front.
+    /// The index of its first record.
+    first: u64,
+    /// The offset of its first byte. Offsets go on from one chunk to the next.
     base: u64,
+    /// Where each record is in `bytes`.
+    spans: Vec<Range<u32>>,
     bytes: Vec<u8>,
 }
 
 impl Chunk {
+    #[inline]
     fn end(&self) -> u64 {
-        self.base + self.bytes.len() as u64
+        self.first + self.spans.len() as u64
+    }
+
+    /// Returns how many of its bytes come before a record.
+    fn bytes_before(&self, index: u64) -> usize {
+        let span = self.spans.get((index - self.first) as usize);
+        span.map_or(self.bytes.len(), |it| it.start as usize)
+    }
+
+    fn drop_before(&mut self, index: u64) {
+        let bytes = self.bytes_before(index);
+        self.bytes.drain(..bytes);
+        self.spans.drain(..(index - self.first) as usize);
+        for span in &mut self.spans {
+            span.start -= bytes as u32;
+            span.end -= bytes as u32;
+        }
+        self.first = index;
+        self.base += bytes as u64;
     }
 }
 
 impl Records {
     /// Returns an empty log that starts at `first`.
     pub(crate) fn starting_at(first: u64) -> Self {
-        Self { first, starts: VecDeque::new(), full: VecDeque::new(), last: Chunk::default() }
+        let last = Chunk { first, ..Chunk::default() };
+        Self { first, full: VecDeque::new(), last, unused: Vec::new() }
     }
 
     /// Returns the index of the next record.
+    #[inline]
     pub(crate) fn end(&self) -> u64 {
-        self.first + self.starts.len() as u64
+        self.last.end()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.starts.is_empty()
+        self.first == self.end()
     }
 
     pub(crate) fn used_bytes(&self) -> usize {
-        self.starts.front().map_or(0, |&start| (self.last.end() - start) as usize)
+        let front = self.full.front().unwrap_or(&self.last);
+        let all = (self.last.base - front.base) as usize + self.last.bytes.len();
+        all - front.bytes_before(self.first)
     }
 
     #[inline]
     pub(crate) fn get(&self, index: u64) -> &[u8] {
-        let at = usize::try_from(index.wrapping_sub(self.first)).unwrap_or(usize::MAX);
-        let Some(&start) = self.starts.get(at) else { self.missing(index) };
-        let end = self.starts.get(at + 1).copied().unwrap_or_else(|| self.last.end());
-        // An empty record can lie between two chunks. Then either chunk will do.
-        let chunk = if start >= self.last.base { &self.last } else { self.full_chunk(start) };
-        &chunk.bytes[(start - chunk.base) as usize..(end - chunk.base) as usize]
+        if index < self.first {
+            self.missing(index);
+        }
+        let chunk = if index >= self.last.first { &self.last } else { self.full_chunk(index) };
+        let at = usize::try_from(index - chunk.first).unwrap_or(usize::MAX);
+        let Some(span) = chunk.spans.get(at) else { self.missing(index) };
+        &chunk.bytes[span.start as usize..span.end as usize]
     }
 
     #[cold]
@@ -74,50 +102,40 @@ impl Records {
     }
 
     #[cold]
-    fn full_chunk(&self, offset: u64) -> &Chunk {
-        &self.full[self.full.partition_point(|chunk| chunk.base <= offset) - 1]
+    fn full_chunk(&self, index: u64) -> &Chunk {
+        &self.full[self.full.partition_point(|chunk| chunk.first <= index) - 1]
     }
 
     #[inline]
     pub(crate) fn append(&mut self, index: u64, record: &[u8]) {
-        if index != self.end() {
-            self.move_end(index);
+        let fits = self.last.bytes.len() + record.len() <= CHUNK_BYTES;
+        if index != self.end() || !fits || !self.unused.is_empty() {
+            self.prepare(index, record.len());
         }
-        if !self.full.is_empty() {
-            self.free_chunks(1);
-        }
-        self.starts.push_back(self.last.end());
-        let length = self.last.bytes.len();
-        if length + record.len() > CHUNK_BYTES && length > 0 {
-            self.begin_chunk(CHUNK_BYTES.max(record.len()));
-        }
+        let start = self.last.bytes.len();
+        self.last.spans.push(start as u32..(start + record.len()) as u32);
         self.last.bytes.extend_from_slice(record);
     }
 
+    /// Lets the log end before `index`, in a chunk that has room for a record of this length.
     #[cold]
-    fn move_end(&mut self, index: u64) {
+    fn prepare(&mut self, index: u64, length: usize) {
+        assert!(u32::try_from(length).is_ok(), "record {index} is too long: {length} bytes");
+        self.unused.pop();
         self.truncate(index);
-        if self.starts.is_empty() {
-            self.first = index;
+        if self.is_empty() {
+            self.clear(index);
         }
         let end = self.end();
         assert!(index == end, "record {index} would leave a gap: the next is {end}");
-    }
-
-    #[cold]
-    fn begin_chunk(&mut self, capacity: usize) {
-        let next = Chunk { base: self.last.end(), bytes: Vec::with_capacity(capacity) };
-        self.full.push_back(std::mem::replace(&mut self.last, next));
-    }
-
-    /// Frees up to `most` chunks that have no records any more. Freeing hundreds of them at once
-    /// could take too long for a step.
-    fn free_chunks(&mut self, most: usize) {
-        for _ in 0..most.min(self.full.len()) {
-            if self.starts.front().is_some_and(|start| self.full[0].end() > *start) {
-                return;
-            }
-            self.full.pop_front();
+        if !self.last.bytes.is_empty() && self.last.bytes.len() + length > CHUNK_BYTES {
+            let next = Chunk {
+                first: end,
+                base: self.last.base + self.last.bytes.len() as u64,
+                spans: Vec::new(),
+                bytes: Vec::with_capacity(CHUNK_BYTES.max(length)),
+            };
+            self.full.push_back(mem::replace(&mut self.last, next));
         }
     }
 
@@ -128,45 +146,42 @@ impl Records {
     }
 
     pub(crate) fn truncate(&mut self, from: u64) {
-        let keep = from.saturating_sub(self.first) as usize;
-        if let Some(&start) = self.starts.get(keep) {
-            self.starts.truncate(keep);
-            while self.last.base >= start
-                && let Some(chunk) = self.full.pop_back()
-            {
-                self.last = chunk;
-            }
-            self.last.bytes.truncate((start - self.last.base) as usize);
+        let from = from.clamp(self.first, self.end());
+        while self.last.first >= from
+            && let Some(chunk) = self.full.pop_back()
+        {
+            self.last = chunk;
         }
+        self.last.bytes.truncate(self.last.bytes_before(from));
+        self.last.spans.truncate((from - self.last.first) as usize);
     }
 
     pub(crate) fn trim(&mut self, below: u64) {
-        if below >= self.end() || self.starts.is_empty() {
-            self.first = below.max(self.first);
-            self.starts.clear();
-            self.starts.shrink_to(KEPT_OFFSETS);
-            if self.full.is_empty() {
-                self.last.bytes.clear();
-            } else {
-                self.begin_chunk(0);
-                self.free_chunks(FREE_AT_ONCE);
-            }
-            return;
+        self.first = self.first.max(below);
+        if self.first >= self.end() {
+            self.clear(self.first);
         }
-        let gone = below.saturating_sub(self.first);
-        self.starts.drain(..gone as usize);
-        self.starts.shrink_to(KEPT_OFFSETS.max(KEPT_GROWTH * self.starts.len()));
-        self.first += gone;
-        let start = self.starts[0];
-        self.free_chunks(FREE_AT_ONCE);
-        // Moves the remaining bytes to the front only if more than half of the chunk is unused, so that
-        // the average cost per record stays constant.
-        let chunk = self.full.front_mut().unwrap_or(&mut self.last);
-        let unused = (start - chunk.base) as usize;
-        if chunk.end() > start && unused > chunk.bytes.len() - unused {
-            chunk.bytes.drain(..unused);
-            chunk.base = start;
+        while let Some(chunk) = self.full.pop_front_if(|it| it.end() <= self.first) {
+            self.unused.push(chunk);
         }
+        self.unused.truncate(self.unused.len().saturating_sub(FREE_AT_ONCE));
+        // Moves the remaining bytes to the front only if half of the chunk is unused, so that the
+        // average cost per record stays constant.
+        let front = self.full.front_mut().unwrap_or(&mut self.last);
+        if 2 * front.bytes_before(self.first) >= front.bytes.len() {
+            front.drop_before(self.first);
+        }
+    }
+
+    /// Drops all records. The next one has the index `first`.
+    fn clear(&mut self, first: u64) {
+        if !self.full.is_empty() {
+            self.unused.extend(self.full.drain(..));
+            self.unused.push(mem::take(&mut self.last));
+        }
+        self.last.spans.clear();
+        self.last.bytes.clear();
+        (self.first, self.last.first) = (first, first);
     }
 }
 
@@ -199,8 +214,8 @@ mod tests {
             assert!(size <= 2 * used, "{size} bytes for {used}");
         }
         assert!(moved <= freed, "{moved} bytes moved to free {freed}");
-        assert_eq!(records.starts.len() as u64, KEPT + 1);
-        assert!(buffer(&records).bytes.capacity() < 2048 && records.starts.capacity() < 128);
+        assert_eq!(records.end() - records.first, KEPT + 1);
+        assert!(records.last.bytes.capacity() < 2048 && records.last.spans.capacity() <= 128);
     }
 
     #[test]

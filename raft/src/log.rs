@@ -85,6 +85,7 @@ impl Log {
     }
 
     /// Returns the term of the entry at `index`, if known.
+    #[inline]
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.last_included.index {
             return Some(self.last_included.term);

@@ -41,6 +41,7 @@
 //! without entries at `matchIndex`, which also carries the commit index. The reply to a heartbeat
 //! tells the leader nothing new and triggers no further message.
 
+mod batch;
 pub(crate) mod progress;
 mod rounds;
 
@@ -49,15 +50,12 @@ use crate::beyond::transfer::Transfer;
 use crate::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Entries, Message};
 use crate::node::{Cx, NEVER, Node, Timers};
 use crate::read::Reads;
-use crate::storage;
 use crate::types::{COMMAND_LIMIT, Config, Index, LogId, Term};
 use crate::validation::InvalidMessage;
+use batch::Batch;
 use labrpc::Instant;
 use progress::{Append, Progress, ProgressState, total_bytes};
 use serde::{Deserialize, Serialize};
-
-/// How much memory a leader keeps for the next proposal.
-const KEPT_BYTES: usize = 64 << 10;
 
 /// The state of a leader in its current term.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -65,9 +63,8 @@ pub(crate) struct Leader {
     /// The leader's knowledge about each follower, by slot.
     pub followers: Vec<Progress>,
     pub reads: Reads,
-    /// A buffer for the entry that is proposed. It is empty between steps.
     #[serde(skip)]
-    record: Vec<u8>,
+    batch: Batch,
     #[serde(skip)]
     pub transfer: Option<Transfer>,
     /// Until when no transfer may stop the commands again.
@@ -82,7 +79,7 @@ impl Leader {
         let mut leader = Self {
             followers: vec![Progress::UNKNOWN; node.peers.len()],
             reads: Reads::new(node.peers.len()),
-            record: Vec::new(),
+            batch: Batch::default(),
             transfer: None,
             serves_until: None,
         };
@@ -112,10 +109,7 @@ impl Leader {
             "command of {bytes} bytes, but {COMMAND_LIMIT} is the most"
         );
         let id = node.log.push(node.term());
-        storage::encode_entry(id.term, command, &mut self.record);
-        cx.disk.append(id.index.get(), &self.record);
-        self.record.clear();
-        self.record.shrink_to(KEPT_BYTES);
+        cx.disk.append(id.index.get(), self.batch.push(id, command));
         cx.note("proposed", format_args!("{id}, {bytes} bytes"));
         // A single server is a majority by itself. A real server's earlier entries may also have
         // become durable since a follower acknowledged them: see `Node::last_durable`.
@@ -151,6 +145,7 @@ impl Leader {
         for slot in 0..self.followers.len() {
             self.maybe_append(node, cx, slot);
         }
+        self.batch.clear();
         self.maybe_start_round(node, cx);
     }
 
@@ -165,7 +160,8 @@ impl Leader {
                 // The next entries are no longer in the log.
                 return self.install(node, cx, slot);
             };
-            in_flight.push_back(send_append(node, cx, slot, prev, node.config.max_entries, news));
+            let entries = next_entries(node, cx, slot, prev.index, &self.batch);
+            in_flight.push_back(send_append(node, cx, slot, prev, entries, news));
             node.await_reply(cx, slot, node.config.retry, total_bytes(in_flight));
         }
     }
@@ -174,7 +170,7 @@ impl Leader {
     /// has discarded `prev`.
     pub(crate) fn probe(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize, prev: Index) {
         let prev = node.log.id_at(prev).unwrap_or_else(|| node.log.earliest());
-        send_append(node, cx, slot, prev, 0, self.news(node));
+        send_append(node, cx, slot, prev, Entries::default(), self.news(node));
         self.followers[slot].state = ProgressState::Probing { prev: prev.index };
     }
 
@@ -194,7 +190,7 @@ impl Leader {
         }
         let is_idle = follower.is_idle();
         let prev = node.log.id_at(follower.match_index).unwrap_or_else(|| node.log.earliest());
-        send_append(node, cx, slot, prev, 0, self.news(node));
+        send_append(node, cx, slot, prev, Entries::default(), self.news(node));
         if !is_idle {
             let Timers { resend, give_up, .. } = &mut node.timers;
             resend[slot] = resend[slot].min(give_up[slot]);
@@ -219,7 +215,7 @@ impl Leader {
             let sent = in_flight.back().map_or(follower.match_index, |append| append.last);
             let Some(prev) = node.log.id_at(sent) else { continue };
             let resend = node.timers.resend[slot];
-            send_append(node, cx, slot, prev, 0, self.news(node));
+            send_append(node, cx, slot, prev, Entries::default(), self.news(node));
             node.timers.resend[slot] = resend;
         }
     }
@@ -252,7 +248,7 @@ impl Leader {
                 None => {
                     let prev =
                         node.log.id_at(match_index).expect("an idle follower has all entries");
-                    send_append(node, cx, slot, prev, 0, self.news(node));
+                    send_append(node, cx, slot, prev, Entries::default(), self.news(node));
                 }
                 Some(_) if !*resent => {
                     cx.note("resent entries", format_args!("to {}", node.peers[slot]));
@@ -442,34 +438,41 @@ impl Leader {
     }
 }
 
-/// Sends up to `max_entries` entries after `prev`, and fewer if they exceed
-/// `Config::max_append_bytes`. The next heartbeat or probe is due after the usual interval. If
-/// there are entries, the caller changes that.
-fn send_append(
-    node: &mut Node,
-    cx: &mut Cx<'_>,
-    slot: usize,
-    prev: LogId,
-    max_entries: usize,
-    (commit, round): (Index, u64),
-) -> Append {
-    let Config { max_append_bytes, heartbeat, .. } = node.config;
-    let mut entries = Entries::default();
-    let mut last = prev.index;
+/// Returns the entries after `prev` for one append: at most `Config::max_entries`, and fewer if
+/// they exceed `Config::max_append_bytes`.
+fn next_entries(node: &Node, cx: &Cx<'_>, slot: usize, prev: Index, batch: &Batch) -> Entries {
+    let Config { max_entries, max_append_bytes, .. } = node.config;
     // In the labs, `last_for` is the last index of the log.
-    let end = last_for(node, slot).get().min(last.get() + max_entries as u64);
-    for index in Index::span(last.next(), Index::new(end)) {
+    let last = last_for(node, slot).min(Index::new(prev.get() + max_entries as u64));
+    if batch.is(prev, last) && batch.entries.size_with(&[]) <= max_append_bytes {
+        return batch.entries.clone();
+    }
+    let mut entries = Entries::default();
+    for index in Index::span(prev.next(), last) {
         let record = cx.disk.record(index.get());
         if entries.is_empty() {
-            let expected = (record.len() + 2) * (end - prev.index.get()) as usize;
+            let expected = (record.len() + 2) * (last.get() - prev.get()) as usize;
             entries.reserve(expected.min(max_append_bytes));
         } else if entries.size_with(record) > max_append_bytes {
             break;
         }
         entries.push_record(record);
-        last = index;
     }
-    node.timers.resend[slot] = cx.now + heartbeat;
+    entries
+}
+
+/// Sends the entries that follow `prev`. The next heartbeat or probe is due after the usual
+/// interval. If there are entries, the caller changes that.
+fn send_append(
+    node: &mut Node,
+    cx: &mut Cx<'_>,
+    slot: usize,
+    prev: LogId,
+    entries: Entries,
+    (commit, round): (Index, u64),
+) -> Append {
+    node.timers.resend[slot] = cx.now + node.config.heartbeat;
+    let last = Index::new(prev.index.get() + entries.len() as u64);
     let bytes = entries.size_with(&[]);
     let request = AppendEntries { term: node.term(), prev, entries, commit, round };
     cx.send(node.peers[slot], Message::AppendEntries(request));

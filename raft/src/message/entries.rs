@@ -63,9 +63,25 @@ impl Entries {
 
     /// Appends an entry.
     pub fn push(&mut self, term: Term, command: &[u8]) {
-        let mut record = Vec::with_capacity(command.len() + 9);
-        encode_entry(term, command, &mut record);
-        self.push_record(&record);
+        self.push_entry(term, command);
+    }
+
+    /// Appends an entry, and returns it as it is on disk.
+    #[inline]
+    pub(crate) fn push_entry(&mut self, term: Term, command: &[u8]) -> &[u8] {
+        self.count += 1;
+        let length = labgob::internal::number_len(term.get()) + command.len();
+        labgob::internal::encode_number(length as u64, &mut self.bytes);
+        let start = self.bytes.len();
+        encode_entry(term, command, &mut self.bytes);
+        &self.bytes[start..]
+    }
+
+    /// Removes all entries, and keeps up to this many bytes of memory.
+    pub(crate) fn clear(&mut self, capacity: usize) {
+        self.count = 0;
+        self.bytes.clear();
+        self.bytes.shrink_to(capacity);
     }
 
     /// Appends an encoded entry, as it is on disk.

@@ -148,10 +148,14 @@ impl Consensus for Raft {
             return Err(self.not_leader());
         };
         let id = leader.on_proposal(&mut self.node, cx, command);
-        self.check();
+        // A batch is checked once, at the wake-up that sends it.
+        if !self.node.config.batching {
+            self.check();
+        }
         Ok(id)
     }
 
+    #[inline]
     fn next_applied<'a>(&'a mut self, disk: &'a dyn Persister) -> Option<Applied<'a>> {
         let Node { log, commit_index, last_applied, .. } = &mut self.node;
         if *last_applied < log.last_included().index {
