@@ -241,6 +241,10 @@ impl<'a> Table<'a> {
                 let _ = write!(row, "  {count} of {all} {what} (seed {}{more})", shown.join(", "));
             }
         }
+        let left_out = self.arguments.seeds().count() - test.runs.len();
+        if test.result == Outcome::Failed && left_out > 0 {
+            let _ = write!(row, ", {left_out} not run");
+        }
         write!(io::stdout(), "{row}\n{}", std::mem::take(&mut self.details).concat())
     }
 }
