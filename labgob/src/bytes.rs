@@ -18,6 +18,9 @@ use serde::{
 /// 24 bytes.
 const SHORT: usize = 22;
 
+/// A `Vec` of this length is kept instead of copied.
+const HUGE: usize = 1 << 20;
+
 /// How many bytes the `Debug` output of [`Bytes`] shows.
 const SHOWN: usize = 32;
 
@@ -48,6 +51,8 @@ enum Contents {
     /// The length, and an array with the bytes and then zeros.
     Short(u8, [u8; SHORT]),
     Long(Arc<[u8]>),
+    /// A `Vec` that was too long to copy.
+    Huge(Arc<Vec<u8>>),
 }
 
 impl Deref for Bytes {
@@ -58,6 +63,7 @@ impl Deref for Bytes {
         match &self.0 {
             Contents::Short(length, bytes) => &bytes[..usize::from(*length)],
             Contents::Long(bytes) => bytes,
+            Contents::Huge(bytes) => bytes,
         }
     }
 }
@@ -125,11 +131,15 @@ impl Borrow<[u8]> for Bytes {
     }
 }
 
-/// Copies the bytes, because the allocation of a long value also holds the reference count.
+/// Copies up to 1 MiB, so that one allocation holds the bytes and the reference count.
 impl From<Vec<u8>> for Bytes {
     #[inline]
-    fn from(bytes: Vec<u8>) -> Self {
-        bytes.as_slice().into()
+    fn from(mut bytes: Vec<u8>) -> Self {
+        if bytes.len() < HUGE {
+            return bytes.as_slice().into();
+        }
+        bytes.shrink_to_fit();
+        Self(Contents::Huge(Arc::new(bytes)))
     }
 }
 

@@ -98,10 +98,10 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    fn queue(&mut self, bytes: &[u8]) {
+    fn queue(&mut self, bytes: &mut Vec<u8>) {
         match &mut self.dropped {
             Some(dropped) => *dropped += bytes.len(),
-            None => self.stream.queue(bytes),
+            None => self.stream.queue_from(bytes),
         }
     }
 
@@ -300,8 +300,8 @@ impl Clients {
     pub(crate) fn write<P: Process>(&mut self, frontend: &mut impl Frontend<P>, now: Instant) {
         while let Some(Output { client, bytes, close, has_more }) = frontend.next_output() {
             if let Some(connection) = self.connections.get_mut(client) {
-                connection.queue(bytes);
                 self.unsent_bytes += bytes.len();
+                connection.queue(bytes);
                 // `next_output` can return a client twice, the second time without output.
                 connection.has_more |= has_more;
                 if close {

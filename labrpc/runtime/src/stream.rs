@@ -6,6 +6,7 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
+use std::mem;
 #[cfg(unix)]
 use std::time::Duration;
 
@@ -29,6 +30,9 @@ const REPORTS_AFTER_SHORT_READ: bool = cfg!(all(
 /// How much memory an idle connection keeps for output, in bytes. Short output is collected in
 /// pieces of at most this size.
 const KEPT: usize = 64 << 10;
+
+/// The longest output that [`Stream::queue_from`] copies.
+const MAX_COPIED: usize = 1 << 20;
 
 /// How many bytes [`Stream::look_ahead`] shows.
 const MAX_AHEAD: usize = 4096;
@@ -287,6 +291,15 @@ impl Stream {
         self.output.add(bytes);
     }
 
+    /// Does what [`queue`](Stream::queue) does, but takes the buffer of long output.
+    pub(crate) fn queue_from(&mut self, bytes: &mut Vec<u8>) {
+        if bytes.len() > MAX_COPIED {
+            self.output.add_piece(mem::take(bytes));
+        } else {
+            self.output.add(bytes);
+        }
+    }
+
     /// Returns the buffer, so that output can be written in place. All earlier output must be
     /// [flushed](Stream::is_flushed).
     pub(crate) fn output(&mut self) -> &mut Vec<u8> {
@@ -388,6 +401,15 @@ impl Queue {
         match self.later.back_mut().filter(|last| has_room(last)) {
             Some(last) => last.extend_from_slice(bytes),
             None => self.later.push_back(bytes.to_vec()),
+        }
+    }
+
+    fn add_piece(&mut self, piece: Vec<u8>) {
+        if self.first.is_empty() {
+            self.first = piece;
+        } else {
+            self.later_bytes += piece.len();
+            self.later.push_back(piece);
         }
     }
 

@@ -235,7 +235,11 @@ fn a_reason_is_explained_once_and_a_hang_ends_its_test() {
     assert_eq!(text.matches("`Make` hasn't returned").count(), 1, "{text}");
     assert_has(
         &text,
-        &["1 of 1 failed (seed 0), 3 not run", "looks like the failure of TestBasicAgree2B", "-timeout 5s -v"],
+        &[
+            "1 of 1 failed (seed 0), 3 not run",
+            "looks like the failure of TestBasicAgree2B",
+            "-timeout 5s -v",
+        ],
     );
 }
 

@@ -434,7 +434,11 @@ impl<'a> Executor<'a> {
         self.out.writer.is_resp3 = *is_resp3;
         self.db.call(words, &mut self.out, |db, out| run_words(db, words, out))?;
         self.db.count_reply(self.out.writer.output.len())?;
-        Ok(Response::Value(Some(self.out.writer.output.as_slice().into())))
+        let output = &mut self.out.writer.output;
+        // The buffer of a short reply serves the next one too.
+        let is_long = output.len() > 1 << 20;
+        let reply = if is_long { mem::take(output).into() } else { output[..].into() };
+        Ok(Response::Value(Some(reply)))
     }
 
     /// Checks that there is room for the effects from this one on, before which the data had this

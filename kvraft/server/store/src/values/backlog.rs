@@ -144,7 +144,9 @@ impl Backlog {
             };
             let effect = match values.map.get(&key) {
                 None => continue,
-                Some(Value::String(string)) => Edit::Put(string).to_effect(&key, Expires::Keep),
+                Some(Value::String(string)) => {
+                    Edit::Put(&string.to_bytes()).to_effect(&key, Expires::Keep)
+                }
                 Some(Value::Collection(it)) => {
                     let rest = it.rows.range(sent..usize::MAX);
                     let count = count_rows(rest.clone(), bytes);

@@ -1,6 +1,7 @@
 //! What the commands for a single key do, in the store and in a draft.
 
 use super::deadlines::{changed_deadline, time_left};
+use super::text::Text;
 use super::{Edit, ResponseBudget, Value, integer, numbers};
 use crate::clock::Clock;
 use crate::{Command, Existing, Expires, Failure, OldDeadline, Response};
@@ -89,7 +90,7 @@ pub(super) trait Table {
             ($key:expr) => {
                 match self.value($key) {
                     None => None,
-                    Some(Value::String(bytes)) => Some(&bytes[..]),
+                    Some(Value::String(bytes)) => Some(bytes),
                     Some(Value::Collection(_)) => return Ok(Response::WRONG_TYPE),
                 }
             };
@@ -125,14 +126,14 @@ pub(super) trait Table {
             }
             Command::Delete { key } => integer(usize::from(self.remove(key))),
             Command::Add { key, amount } => {
-                let sum = numbers::add(string!(key), *amount)?;
-                self.change(key, Edit::Put(sum.to_string().as_bytes()), Expires::Keep)?;
+                let sum = numbers::add(string!(key).map(|it| &it[..]), *amount)?;
+                self.change(key, Edit::Put(&sum.to_string().as_str().into()), Expires::Keep)?;
                 Response::Integer(sum)
             }
             Command::AddFloat { key, amount } => {
-                let sum = self.add_floats(string!(key).unwrap_or(b"0"), amount)?;
+                let sum = self.add_floats(string!(key).map_or(b"0", |it| it), amount)?;
                 budget.take(sum.len())?;
-                self.change(key, Edit::Put(sum.as_bytes()), Expires::Keep)?;
+                self.change(key, Edit::Put(&sum.as_str().into()), Expires::Keep)?;
                 Response::Value(Some(sum.as_str().into()))
             }
             Command::Write { key, offset, value } => {
@@ -210,9 +211,9 @@ pub(super) trait Table {
     }
 }
 
-/// Copies a string for the response, if that has space for it.
-fn read(value: Option<&[u8]>, budget: &mut ResponseBudget<'_>) -> Result<Option<Bytes>, Failure> {
+/// Returns a string for the response, if that has space for it.
+fn read(value: Option<&Text>, budget: &mut ResponseBudget<'_>) -> Result<Option<Bytes>, Failure> {
     let Some(value) = value else { return Ok(None) };
     budget.take(value.len())?;
-    Ok(Some(value.into()))
+    Ok(Some(value.to_bytes()))
 }

@@ -68,7 +68,7 @@ impl Value {
 /// draft apply them with the same code. So an effect does on each replica what it did in the draft.
 #[derive(Clone, Copy)]
 pub(super) enum Edit<'a> {
-    Put(&'a [u8]),
+    Put(&'a Bytes),
     /// Replaces a part of a string. Zeros fill a gap before the part.
     Write {
         offset: usize,
@@ -109,7 +109,7 @@ impl<'a> Edit<'a> {
     pub(crate) fn to_effect(self, key: &Bytes, expires: Expires) -> Effect {
         let key = key.clone();
         match self {
-            Self::Put(value) => Effect::Put { key, value: value.into(), expires },
+            Self::Put(value) => Effect::Put { key, value: value.clone(), expires },
             Self::Write { offset, part } => Effect::Write { key, offset, part: part.into() },
             Self::Keep => Effect::Expire { key, expires },
             Self::Delete => Effect::Delete { key },
@@ -199,6 +199,6 @@ impl Serialize for Value {
 
 impl From<Bytes> for Value {
     fn from(bytes: Bytes) -> Self {
-        Self::String(bytes[..].into())
+        Self::String(Text::from(&bytes))
     }
 }

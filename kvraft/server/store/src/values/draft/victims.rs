@@ -145,7 +145,7 @@ mod tests {
         values.set_policy(Policy::AllKeysLru);
         for number in 0..2 * KEYS_AT_ONCE {
             let key = Bytes::from(&number.to_be_bytes());
-            values.change(&key, Edit::Put(b""), crate::Expires::Never).unwrap();
+            values.change(&key, Edit::Put(&Bytes::default()), crate::Expires::Never).unwrap();
             values.set_deadline(&key, Some(0));
         }
         values.check_invariants();
