@@ -18,7 +18,7 @@ use serde::{
 /// 24 bytes.
 const SHORT: usize = 22;
 
-/// A `Vec` of this length is kept instead of copied.
+/// A `Vec` of at least this length is kept instead of copied.
 const HUGE: usize = 1 << 20;
 
 /// How many bytes the `Debug` output of [`Bytes`] shows.
@@ -131,7 +131,7 @@ impl Borrow<[u8]> for Bytes {
     }
 }
 
-/// Copies up to 1 MiB, so that one allocation holds the bytes and the reference count.
+/// Copies less than 1 MiB, so that one allocation holds the bytes and the reference count.
 impl From<Vec<u8>> for Bytes {
     #[inline]
     fn from(mut bytes: Vec<u8>) -> Self {

@@ -41,8 +41,8 @@
 //! without entries at `matchIndex`, which also carries the commit index. The reply to a heartbeat
 //! tells the leader nothing new and triggers no further message.
 
-mod batch;
 pub(crate) mod progress;
+mod proposals;
 mod rounds;
 
 use crate::beyond::changes::last_for;
@@ -52,9 +52,9 @@ use crate::node::{Cx, NEVER, Node, Timers};
 use crate::read::Reads;
 use crate::types::{COMMAND_LIMIT, Config, Index, LogId, Term};
 use crate::validation::InvalidMessage;
-use batch::Batch;
 use labrpc::Instant;
 use progress::{Append, Progress, ProgressState, total_bytes};
+use proposals::Proposals;
 use serde::{Deserialize, Serialize};
 
 /// The state of a leader in its current term.
@@ -63,8 +63,9 @@ pub(crate) struct Leader {
     /// The leader's knowledge about each follower, by slot.
     pub followers: Vec<Progress>,
     pub reads: Reads,
+    /// Only a cache: the leader sends the same without it.
     #[serde(skip)]
-    batch: Batch,
+    proposals: Proposals,
     #[serde(skip)]
     pub transfer: Option<Transfer>,
     /// Until when no transfer may stop the commands again.
@@ -79,7 +80,7 @@ impl Leader {
         let mut leader = Self {
             followers: vec![Progress::UNKNOWN; node.peers.len()],
             reads: Reads::new(node.peers.len()),
-            batch: Batch::default(),
+            proposals: Proposals::default(),
             transfer: None,
             serves_until: None,
         };
@@ -109,7 +110,9 @@ impl Leader {
             "command of {bytes} bytes, but {COMMAND_LIMIT} is the most"
         );
         let id = node.log.push(node.term());
-        cx.disk.append(id.index.get(), self.batch.push(id, command));
+        let record = self.proposals.push(id, command);
+        cx.disk.append(id.index.get(), record);
+        self.proposals.clear_if_large();
         cx.note("proposed", format_args!("{id}, {bytes} bytes"));
         // A single server is a majority by itself. A real server's earlier entries may also have
         // become durable since a follower acknowledged them: see `Node::last_durable`.
@@ -145,7 +148,7 @@ impl Leader {
         for slot in 0..self.followers.len() {
             self.maybe_append(node, cx, slot);
         }
-        self.batch.clear();
+        self.proposals.clear();
         self.maybe_start_round(node, cx);
     }
 
@@ -160,7 +163,7 @@ impl Leader {
                 // The next entries are no longer in the log.
                 return self.install(node, cx, slot);
             };
-            let entries = next_entries(node, cx, slot, prev.index, &self.batch);
+            let entries = next_entries(node, cx, slot, prev.index, &self.proposals);
             in_flight.push_back(send_append(node, cx, slot, prev, entries, news));
             node.await_reply(cx, slot, node.config.retry, total_bytes(in_flight));
         }
@@ -440,12 +443,12 @@ impl Leader {
 
 /// Returns the entries after `prev` for one append: at most `Config::max_entries`, and fewer if
 /// they exceed `Config::max_append_bytes`.
-fn next_entries(node: &Node, cx: &Cx<'_>, slot: usize, prev: Index, batch: &Batch) -> Entries {
+fn next_entries(node: &Node, cx: &Cx<'_>, slot: usize, prev: Index, cache: &Proposals) -> Entries {
     let Config { max_entries, max_append_bytes, .. } = node.config;
     // In the labs, `last_for` is the last index of the log.
     let last = last_for(node, slot).min(Index::new(prev.get() + max_entries as u64));
-    if batch.is(prev, last) && batch.entries.size_with(&[]) <= max_append_bytes {
-        return batch.entries.clone();
+    if cache.are_exactly(prev, last) && cache.entries.size_with(&[]) <= max_append_bytes {
+        return cache.entries.clone();
     }
     let mut entries = Entries::default();
     for index in Index::span(prev.next(), last) {

@@ -5,8 +5,8 @@ use crate::types::Term;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Consecutive log entries, encoded in one buffer. The leader copies them from its disk, and
-/// followers copy them to their disks, without encoding them again.
+/// Consecutive log entries, encoded in one buffer. They have the same bytes there as on a disk, so
+/// servers copy them without encoding them again.
 ///
 /// ```
 /// use raft::{Entries, Term};

@@ -148,8 +148,8 @@ impl Consensus for Raft {
             return Err(self.not_leader());
         };
         let id = leader.on_proposal(&mut self.node, cx, command);
-        // A batch is checked once, at the wake-up that sends it.
-        if !self.node.config.batching {
+        // A batch is checked once, in the step that sends it.
+        if !self.node.config.batching || self.node.peers.is_empty() {
             self.check();
         }
         Ok(id)

@@ -6,7 +6,8 @@ use std::ops::Deref;
 /// The longest string that needs no allocation. With this limit, a value takes 24 bytes.
 const SHORT: usize = 22;
 
-/// A string of this length shares its memory with the commands and responses that carry it.
+/// A string of at least this length shares its memory with the commands and responses that carry
+/// it. Its first change in place copies it.
 const SHARED: usize = 1 << 20;
 
 /// The contents of a [string](super::Value::String).
