@@ -66,6 +66,34 @@ impl Bits {
         let bits_after = (8 * at + 8).saturating_sub(self.end);
         (0xff >> bits_before) & (0xff << bits_after)
     }
+
+    fn count_ones(&self, string: &[u8]) -> usize {
+        let Range { start, end } = self.bytes();
+        if start == end {
+            return 0;
+        }
+        let (words, rest) = string[start..end].as_chunks();
+        let in_words: u32 = words.iter().map(|it| u64::from_ne_bytes(*it).count_ones()).sum();
+        let in_rest: u32 = rest.iter().map(|it| it.count_ones()).sum();
+        let outside = |at: usize| (string[at] & !self.mask(at)).count_ones();
+        let in_last = if end - 1 > start { outside(end - 1) } else { 0 };
+        (in_words + in_rest - outside(start) - in_last) as usize
+    }
+
+    /// Returns the first of these bits that is one, or that is zero.
+    fn find(&self, string: &[u8], seeks_one: bool) -> Option<usize> {
+        let useless = if seeks_one { [0; 64] } else { [0xff; 64] };
+        let (blocks, _) = string[self.bytes()].as_chunks();
+        let skipped = useless.len() * blocks.iter().take_while(|it| **it == useless).count();
+        for at in self.bytes().skip(skipped) {
+            let byte = if seeks_one { string[at] } else { !string[at] };
+            let matches = byte & self.mask(at);
+            if matches != 0 {
+                return Some(8 * at + matches.leading_zeros() as usize);
+            }
+        }
+        None
+    }
 }
 
 /// Does `BITCOUNT`.
@@ -80,8 +108,7 @@ fn count(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     }
     let bits = Bits::between(string, first, last, parse_unit(words.get(4))?);
     db.work(bits.bytes().len())?;
-    let ones: u32 = bits.bytes().map(|at| (string[at] & bits.mask(at)).count_ones()).sum();
-    out.integer(ones)
+    out.count(bits.count_ones(string))
 }
 
 /// Does `BITPOS`.
@@ -102,12 +129,8 @@ fn position(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 
     let bits = Bits::between(string, first, last.unwrap_or(-1), unit);
     db.work(bits.bytes().len())?;
-    for at in bits.bytes() {
-        let byte = if seeks_one { string[at] } else { !string[at] };
-        let matches = byte & bits.mask(at);
-        if matches != 0 {
-            return out.count(8 * at + matches.leading_zeros() as usize);
-        }
+    if let Some(found) = bits.find(string, seeks_one) {
+        return out.count(found);
     }
     // Without a last index, zeros follow the string.
     if !seeks_one && last.is_none() && !bits.bytes().is_empty() {
@@ -120,11 +143,11 @@ fn position(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 fn combine(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let (destination, keys) = (&words[2], &words[3..]);
     // Each byte of the result begins as `initial`, and then meets the byte of each source.
-    let (initial, operation): (u8, fn(u8, u8) -> u8) = match &*lower(&words[1]) {
-        b"and" => (0xff, |result, source| result & source),
-        b"or" => (0, |result, source| result | source),
-        b"xor" => (0, |result, source| result ^ source),
-        b"not" if keys.len() == 1 => (0, |_, source| !source),
+    let (initial, operation): (u8, fn(&mut [u8], &[u8])) = match &*lower(&words[1]) {
+        b"and" => (0xff, |result, source| meet(result, source, |a, b| a & b)),
+        b"or" => (0, |result, source| meet(result, source, |a, b| a | b)),
+        b"xor" => (0, |result, source| meet(result, source, |a, b| a ^ b)),
+        b"not" if keys.len() == 1 => (0, |result, source| meet(result, source, |_, b| !b)),
         b"not" => return Err("ERR BITOP NOT must be called with a single source key.".into()),
         _ => return Err(SYNTAX_ERROR.into()),
     };
@@ -136,13 +159,41 @@ fn combine(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let mut result = vec![initial; longest];
     for source in sources {
         db.work(result.len())?;
-        for (at, byte) in result.iter_mut().enumerate() {
-            *byte = operation(*byte, source.get(at).copied().unwrap_or(0));
-        }
+        operation(&mut result, source);
     }
     out.count(result.len())?;
     if result.is_empty() {
         return db.delete(destination);
     }
     db.add(Effect::Put { key: destination.clone(), value: result.into(), expires: Expires::Never })
+}
+
+/// Combines each byte of `result` with that of a source, or with zero after the source's end.
+fn meet(result: &mut [u8], source: &[u8], operation: impl Fn(u8, u8) -> u8) {
+    let (beside, after) = result.split_at_mut(source.len());
+    for (byte, other) in beside.iter_mut().zip(source) {
+        *byte = operation(*byte, *other);
+    }
+    for byte in after {
+        *byte = operation(*byte, 0);
+    }
+}
+
+#[test]
+fn long_ranges_give_the_same_as_bit_by_bit() {
+    let mut rng = labrpc::Rng::new(1);
+    for _ in 0..2_000 {
+        let mut string = [if rng.chance(1, 2) { 0 } else { 0xff }; 200];
+        for _ in 0..rng.below(4) {
+            string[rng.below(200) as usize] = rng.next_u64() as u8;
+        }
+        let first = rng.below(1_600);
+        let last = first + rng.below(1_600) / (1 + 100 * rng.below(2));
+        let bits = Bits::between(&string, first.cast_signed(), last.cast_signed(), 1);
+        let is_one = |bit: &usize| string[bit / 8] & (0x80 >> (bit % 8)) != 0;
+        let all = || bits.start..bits.end;
+        assert_eq!(bits.count_ones(&string), all().filter(is_one).count());
+        assert_eq!(bits.find(&string, true), all().find(is_one));
+        assert_eq!(bits.find(&string, false), all().find(|it| !is_one(it)));
+    }
 }
