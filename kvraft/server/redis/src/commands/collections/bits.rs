@@ -139,11 +139,14 @@ fn position(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     out.integer(-1)
 }
 
+/// Changes the result of `BITOP` for one source.
+type Operation = fn(&mut [u8], &[u8]);
+
 /// Does `BITOP`. A shorter source counts as padded with zeros.
 fn combine(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let (destination, keys) = (&words[2], &words[3..]);
     // Each byte of the result begins as `initial`, and then meets the byte of each source.
-    let (initial, operation): (u8, fn(&mut [u8], &[u8])) = match &*lower(&words[1]) {
+    let (initial, operation): (u8, Operation) = match &*lower(&words[1]) {
         b"and" => (0xff, |result, source| meet(result, source, |a, b| a & b)),
         b"or" => (0, |result, source| meet(result, source, |a, b| a | b)),
         b"xor" => (0, |result, source| meet(result, source, |a, b| a ^ b)),
