@@ -103,8 +103,8 @@ pub(crate) fn save_without_snapshot(trace: &[Record]) -> Option<String> {
             }
         }
     }
-    let title = "Before a crash, a server has saved a shorter state with the same snapshot. If that \
-                 was a trimmed log, save it in one call with the new snapshot";
+    let title = "Before a crash, a server has saved a shorter state with the same snapshot. If \
+                 that was a trimmed log, save it in one call with the new snapshot";
     paragraph(title, lines)
 }
 
@@ -142,8 +142,8 @@ pub(crate) fn outdated_gaps(trace: &[Record]) -> Option<String> {
     }
     let mut seen = BTreeSet::new();
     let latest = found.into_iter().rev().filter(|(calls, _)| seen.insert(*calls));
-    let title = "If this is a race, a goroutine may rely on a term or a role that has changed while \
-                 it was parked between two critical sections";
+    let title = "If this is a race, a goroutine may rely on a term or a role that has changed \
+                 while it was parked between two critical sections";
     paragraph(title, latest.map(|(_, line)| line))
 }
 

@@ -157,9 +157,10 @@ func golabPrintCalls(calls golabCalls) {
 
 // golabIsOwn reports whether the student has written a file.
 func golabIsOwn(file string) bool {
-	isProvided := stringslite.HasSuffix(file, "/persister.go") || stringslite.HasSuffix(file, "/golab.go")
-	isInSources := stringslite.HasPrefix(file, golab.sources)
-	return isInSources && !isProvided && golabAuthorOf(file) == golabSolution
+	if stringslite.HasSuffix(file, "/persister.go") || stringslite.HasSuffix(file, "/golab.go") {
+		return false
+	}
+	return stringslite.HasPrefix(file, golab.sources) && golabAuthorOf(file) == golabSolution
 }
 
 // golabWithoutPackage shortens a name such as "6.5840/raft.(*Raft).Start".

@@ -73,8 +73,8 @@ func GolabExit(code int) {
 	GolabEnd(code != 0)
 }
 
-// golabCaller returns the file of the innermost call that is outside Go's library, or in this folder
-// of it.
+// golabCaller returns the file of the innermost call that is outside Go's library, or in this
+// folder of it.
 func golabCaller(calls golabCalls, folder string) string {
 	for _, pc := range calls {
 		function := findfunc(pc - 1)

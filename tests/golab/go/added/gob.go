@@ -1,6 +1,6 @@
 // Added to Go's package encoding/gob. Each message has a new encoder and a new decoder, which would
-// describe the same types, read the descriptions, and compile how to decode them. That is a third of
-// the time of a test with many requests.
+// describe the same types, read the descriptions, and compile how to decode them. That is a fourth
+// of the time of a test with many requests.
 
 package gob
 

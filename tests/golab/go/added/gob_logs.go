@@ -171,7 +171,8 @@ func (entry *golabEntry) watch(value reflect.Value) bool {
 }
 
 func (entry *golabEntry) watchElements(value reflect.Value) bool {
-	if element := value.Type().Elem(); element.Kind() <= reflect.Complex128 && element.PkgPath() == "" {
+	element := value.Type().Elem()
+	if element.Kind() <= reflect.Complex128 && element.PkgPath() == "" {
 		return true
 	}
 	for at := range value.Len() {
