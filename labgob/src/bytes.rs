@@ -131,7 +131,8 @@ impl Borrow<[u8]> for Bytes {
     }
 }
 
-/// Copies less than 1 MiB, so that one allocation holds the bytes and the reference count.
+/// Keeps a `Vec` of 1 MiB or more. Copies a shorter one into the allocation that also holds the
+/// reference count.
 impl From<Vec<u8>> for Bytes {
     #[inline]
     fn from(mut bytes: Vec<u8>) -> Self {

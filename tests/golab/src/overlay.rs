@@ -82,8 +82,8 @@ impl<'a> Overlay<'a> {
         self.replacements.insert(file, PathBuf::new());
     }
 
-    /// Lets `run` run `go` with these words on the package in a folder. Returns the program, or
-    /// else Go's message. A user who waits sees `name`.
+    /// Passes `run` the `go` command with these words for the package in a folder. Returns the
+    /// program, or else Go's message. A user who waits sees `name`.
     pub(crate) fn build(
         &self,
         name: &str,
@@ -107,7 +107,7 @@ impl<'a> Overlay<'a> {
         build.args(words);
         build.args(["-tags=faketime", "-trimpath=false", "-buildvcs=false", "-ldflags=-s -w"]);
         build.arg("-overlay").arg(list).arg("-o").arg(&program).arg(format!("./{package}"));
-        // A build that is killed leaves its temporary files there.
+        // A killed build leaves its temporary files behind, and the scratch folder is deleted.
         let output = run(build.env("GOTMPDIR", &self.folder))?;
         if output.status.success() {
             return Ok(Ok(program));

@@ -68,8 +68,7 @@ pub(crate) fn loops_over_maps(trace: &[Record]) -> Option<String> {
     paragraph(title, lines)
 }
 
-/// Says what a server has last saved before the latest crash, if it has restarted in the term that
-/// has two leaders.
+/// Says where each server that has crashed in the latest term saved last before its crash.
 pub(crate) fn save_before_restart(trace: &[Record]) -> Option<String> {
     let term_in = |record| Some(detail_of(record, STATUS)?.split_once(' ')?.0);
     let last_term = trace.iter().rev().find_map(term_in)?;
@@ -88,7 +87,7 @@ pub(crate) fn save_before_restart(trace: &[Record]) -> Option<String> {
     paragraph(title, lines)
 }
 
-/// Finds the crashes that may have come after the save of a trimmed log, and before its snapshot's.
+/// Finds the crashes that may have come between saving a trimmed log and saving its snapshot.
 pub(crate) fn save_without_snapshot(trace: &[Record]) -> Option<String> {
     let mut lines = Vec::new();
     for (at, crash) in trace.iter().enumerate() {

@@ -1,4 +1,4 @@
-// Added to Go's runtime: the places of events that may explain a failure. src/hints.rs reads them.
+// Added to Go's runtime: the places of events that may explain a failure, for src/places.rs.
 
 package runtime
 

@@ -80,7 +80,7 @@ impl Bits {
         (in_words + in_rest - outside(start) - in_last) as usize
     }
 
-    /// Returns the first of these bits that is one, or that is zero.
+    /// Returns the first of these bits that is set if `seeks_one`, or else the first clear one.
     fn find(&self, string: &[u8], seeks_one: bool) -> Option<usize> {
         let useless = if seeks_one { [0; 64] } else { [0xff; 64] };
         let (blocks, _) = string[self.bytes()].as_chunks();
