@@ -15,7 +15,7 @@ mod start;
 #[cfg(test)]
 mod tests;
 mod users_file;
-mod variables;
+pub(crate) mod variables;
 
 pub use folders::prepare_to_rejoin;
 #[doc(inline)]

@@ -10,7 +10,7 @@ use crate::admin::{Error, JoinOptions, choose_layout};
 use crate::cli::admin;
 use crate::cli::groups::{Databases, print_plan};
 use crate::cli::output::{print_line, warn};
-use crate::serve::{Record, on_stop};
+use crate::serve::{Record, config_file, on_stop, variables};
 use folders::{DEFAULT_DATA, changed_list, is_free};
 use kvraft_store::group::{Membership, Plan};
 use runtime::internal::Identity;
@@ -46,7 +46,7 @@ pub(crate) struct Local {
     data: PathBuf,
     #[command(flatten)]
     record: Record,
-    /// Start without `KVRAFT_PASSWORD`, although the servers last had it
+    /// Start without `KVRAFT_PASSWORD` or `KVRAFT_PASSWORD_FILE`, although the servers last had it
     #[arg(long)]
     allow_weaker_access: bool,
 }
@@ -70,6 +70,8 @@ pub(crate) fn run(arguments: &Local) -> Result<(), String> {
     if arguments.databases != Databases::default() && arguments.groups == 1 {
         return Err("--whole, --split and --independent-databases need --groups 2 or more".into());
     }
+    let password = access().password()?;
+    check_variables()?;
     let (send_stop, stop) = mpsc::channel();
     on_stop(move || send_stop.send(()).unwrap_or_default())
         .map_err(|error| format!("can't handle signals: {error}"))?;
@@ -106,8 +108,6 @@ pub(crate) fn run(arguments: &Local) -> Result<(), String> {
             has_failed: false,
         });
     }
-    // The servers read the password from the same environment variable.
-    let password = Access::default().password()?;
     let mut leader = None;
     for group in servers.chunks_mut(group_size) {
         leader = wait_for_leader(group, password.as_deref(), &stop)?;
@@ -134,6 +134,24 @@ pub(crate) fn run(arguments: &Local) -> Result<(), String> {
     );
     supervise(arguments, &mut servers, &stop)?;
     stop_all(servers)
+}
+
+/// Returns how to log in. The servers find the password in the same environment variables.
+fn access() -> Access {
+    let file = config_file::find("password-file", |name| env::var_os(name));
+    Access { certificates: None, password_file: file.map(PathBuf::from) }
+}
+
+/// Tells the user of the variables that only `kvraft serve` reads.
+fn check_variables() -> Result<(), String> {
+    let options = clap::Command::new("").arg(clap::Arg::new("").long("password-file"));
+    variables::check_no_lost_login(&options)?;
+    for name in variables::unknown(&options) {
+        warn(&format!(
+            "kvraft: {name} has no effect on a local cluster. For that, use 'kvraft serve'"
+        ));
+    }
+    Ok(())
 }
 
 /// Restarts the servers that were killed, and starts those that were added, until the user stops
@@ -192,7 +210,7 @@ fn join_all(
     password: Option<&str>,
     options: JoinOptions,
 ) -> Result<Option<Plan>, String> {
-    let mut admin = admin::connect(&Access::default())?;
+    let mut admin = admin::connect(&access())?;
     if groups.len() > 1 {
         let first = finish(admin.survey(groups[0], None))?;
         choose_layout(&mut admin, &first, &groups.concat(), options)
@@ -264,7 +282,8 @@ fn start(
         let mut server = Command::new(env::current_exe()?);
         // These servers have only the options below.
         let options = env::vars_os().map(|(name, _)| name).filter(|name| {
-            name.to_string_lossy().starts_with("KVRAFT_") && name != "KVRAFT_PASSWORD"
+            let name = name.to_string_lossy();
+            name.starts_with("KVRAFT_") && !name.starts_with("KVRAFT_PASSWORD")
         });
         for name in options {
             server.env_remove(name);

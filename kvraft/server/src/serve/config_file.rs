@@ -134,7 +134,7 @@ fn in_variables(command: &Command, variable: impl Fn(&str) -> Option<OsString>) 
 }
 
 /// Returns the value of the environment variable for an option, if it has one.
-fn find(option: &str, variable: impl Fn(&str) -> Option<OsString>) -> Option<String> {
+pub(crate) fn find(option: &str, variable: impl Fn(&str) -> Option<OsString>) -> Option<String> {
     let value = variable(&variables::name_for(option))?;
     // Docker keeps the quotation marks that an `--env-file` has around a value.
     let value = text(&value).trim().trim_matches(['"', '\'']).to_string();

@@ -13,13 +13,12 @@ pub(crate) fn name_for(option: &str) -> String {
 pub(crate) fn check_no_lost_login(command: &Command) -> Result<(), String> {
     let is_for_login =
         |name: &String| ["PAS", "USER"].iter().any(|it| name.to_uppercase().contains(it));
-    match unknown(command).into_iter().find(is_for_login) {
-        Some(name) => Err(format!(
-            "the variable {name} has no effect, so clients would need no password. Use \
-             KVRAFT_PASSWORD, KVRAFT_PASSWORD_FILE or KVRAFT_USERS_FILE, or remove it"
-        )),
-        None => Ok(()),
-    }
+    let Some(name) = unknown(command).into_iter().find(is_for_login) else { return Ok(()) };
+    let right: Vec<_> = known(command).into_iter().filter(is_for_login).collect();
+    Err(format!(
+        "the variable {name} has no effect, so clients would need no password. Use {}, or remove it",
+        right.join(" or ")
+    ))
 }
 
 /// Logs a warning for each variable that looks like an option of `command`, but isn't one.
@@ -29,10 +28,14 @@ pub(crate) fn warn_of_unknown(command: &Command) {
     }
 }
 
-fn unknown(command: &Command) -> Vec<String> {
-    let mut found = Vec::new();
+fn known(command: &Command) -> Vec<String> {
     let options = command.get_arguments().filter_map(|it| it.get_long());
-    let known: Vec<_> = options.chain(["password"]).map(name_for).collect();
+    options.chain(["password"]).map(name_for).collect()
+}
+
+/// Returns the variables that are set and look like options of `command`, but aren't.
+pub(crate) fn unknown(command: &Command) -> Vec<String> {
+    let (mut found, known) = (Vec::new(), known(command));
     for (name, _) in env::vars_os() {
         let name = name.to_string_lossy().into_owned();
         // Kubernetes sets such variables for each service whose name begins with 'kvraft'.

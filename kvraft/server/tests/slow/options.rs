@@ -2,7 +2,9 @@
 
 use crate::groups::expect_soon;
 use crate::machine::{KillOnDrop, Machine, program, start_new, stop};
-use std::fs;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 use support::deadline;
 
 #[test]
@@ -46,6 +48,36 @@ fn a_misspelled_variable_does_not_leave_the_store_open() {
     let machine = Machine::new();
     let server = machine.start_after("export KVRAFT_PASWORD=secret", 1, &machine.address(1), &[]);
     machine.expect_failure(1, server, "KVRAFT_PASWORD has no effect, so clients would need no");
+}
+
+#[test]
+fn a_local_cluster_ignores_no_variable_for_a_login() {
+    let machine = Machine::new();
+    let local = |variable: &str| {
+        let mut command = program();
+        command.args(["--servers=1", &format!("--port={}", machine.port(1))]);
+        command.args(["--data", &machine.path("data")]).env(variable, machine.path("password"));
+        command
+    };
+    fs::write(machine.path("password"), "secret\n").unwrap();
+    {
+        let mut command = local("KVRAFT_PASSWORD_FILE");
+        command.env("KVRAFT_CERTIFICATES", "certificates").stdout(Stdio::piped());
+        command.stderr(File::create(machine.path("warnings")).unwrap());
+        let mut cluster = KillOnDrop(command.spawn().unwrap());
+        let mut first_line = String::new();
+        BufReader::new(cluster.0.stdout.take().unwrap()).read_line(&mut first_line).unwrap();
+        assert!(first_line.contains("leader"), "{first_line}");
+        let mut client = machine.client(1);
+        assert!(client.ask("GET a").contains("NOAUTH"));
+        client.expect(&[("AUTH secret", "OK"), ("SET a 1", "OK")]);
+    }
+    let warnings = fs::read_to_string(machine.path("warnings")).unwrap();
+    assert!(warnings.contains("KVRAFT_CERTIFICATES has no effect"), "{warnings}");
+    for variable in ["KVRAFT_USERS_FILE", "KVRAFT_PASWORD"] {
+        let error = String::from_utf8(deadline::output(&mut local(variable)).stderr).unwrap();
+        assert!(error.contains(&format!("{variable} has no effect, so clients")), "{error}");
+    }
 }
 
 #[test]
