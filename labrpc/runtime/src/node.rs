@@ -284,7 +284,6 @@ where
             if self.client_listeners.is_due(now) {
                 self.accept_clients();
             }
-            self.peers.connect(now, self.poll.registry(), tokens::to_server);
             let timeout = self.timeout();
             self.busy.begin_wait();
             if !self.wait(&mut events, timeout)? {
@@ -308,6 +307,8 @@ where
             }
             self.follow_roster(roster);
             self.end_turn();
+            // Before its first turn, a server would also call the founders that are gone.
+            self.peers.connect(self.state.clock.now(), self.poll.registry(), tokens::to_server);
         }
     }
 

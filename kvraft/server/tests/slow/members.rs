@@ -85,6 +85,8 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
     let rest = [2, 4].map(|number| serve(&machine, number, &[]));
     expect_answer(&machine, 2, "GET a", "1");
     rest.into_iter().for_each(stop);
+    let log = machine.log(2);
+    assert!(!log.contains("server 2 at"), "it calls its predecessor: {log}");
     for number in [4, 5] {
         assert_eq!(replay((machine.path(number) + "/recording-1").as_ref()).1, None);
     }
