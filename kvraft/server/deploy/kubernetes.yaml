@@ -141,7 +141,7 @@ spec:
                     app.kubernetes.io/component: server
       containers:
         - name: kvraft
-          image: "kvraft:0.8.0"
+          image: "kvraft:0.9.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -263,7 +263,7 @@ spec:
                   app.kubernetes.io/component: backups
       containers:
         - name: init
-          image: "kvraft:0.8.0"
+          image: "kvraft:0.9.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -331,7 +331,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backups
-          image: "kvraft:0.8.0"
+          image: "kvraft:0.9.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -400,7 +400,7 @@ spec:
                       app.kubernetes.io/component: backups
           containers:
             - name: backup
-              image: "kvraft:0.8.0"
+              image: "kvraft:0.9.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false

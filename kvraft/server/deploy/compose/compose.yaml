@@ -6,7 +6,7 @@
 name: kvraft
 
 x-container: &container
-  image: ${KVRAFT_IMAGE:-kvraft:0.8.0}
+  image: ${KVRAFT_IMAGE:-kvraft:0.9.0}
   # The service `secrets` pulls or builds the image.
   pull_policy: never
   stop_grace_period: 30s
