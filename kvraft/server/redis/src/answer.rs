@@ -374,7 +374,7 @@ fn write_values(responses: &[Response], writer: &mut Writer) {
 }
 
 /// Returns the part of a value for `GETRANGE`. The byte at the second place is the last one.
-fn part_of(value: &[u8], (start, end): (i64, i64)) -> &[u8] {
+pub(crate) fn part_of(value: &[u8], (start, end): (i64, i64)) -> &[u8] {
     if start < 0 && end < start {
         return &[];
     }

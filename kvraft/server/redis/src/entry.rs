@@ -132,9 +132,8 @@ pub(crate) enum Route {
     ByLevel(fn(Arguments<'_>) -> bool),
     /// Its plain form is right only while the store has no database but 0.
     AllDatabases,
-    /// Its plain form is good only if this server's own replica has the database.
-    OwnReplica,
-    /// Its plain form isn't atomic, so it is only for a split database.
+    /// Its plain form is slow or isn't atomic, so it is only for a split database, and for a
+    /// transaction that can contain it.
     LeaderIfWhole,
     /// Its plain form is only for the scripts of lock libraries.
     ByScript(fn(Arguments<'_>, &ScriptCache) -> ScriptKind),

@@ -77,8 +77,9 @@ pub(crate) fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situati
         _ if situation.is_in_transaction && !entry.plain_form().works_in_multi => {
             if_whole(Path::Leader)
         }
-        Route::OwnReplica if situation.has_groups => anywhere(Path::Leader),
-        Route::Store | Route::OwnReplica => anywhere(Path::Store),
+        Route::Store => anywhere(Path::Store),
+        // On the leader's path, the transaction's writes would raise the level.
+        Route::LeaderIfWhole if situation.is_in_transaction => anywhere(Path::Store),
         Route::ByLevel(depends_on_type) if !depends_on_type(arguments) => anywhere(Path::Store),
         Route::ByLevel(_) if (situation.is_level_used)() => anywhere(Path::Leader),
         Route::ByLevel(_) => anywhere(Path::Offered),
@@ -98,6 +99,32 @@ mod tests {
     use super::*;
     use kvraft_host::resp::{Parsed, Parser};
 
+    fn path_of(command: &str, situation: Situation<'_>) -> Path {
+        let mut parser = Parser::default();
+        parser.receive(format!("{command}\r\n").as_bytes());
+        let Ok(Parsed::Command(arguments)) = parser.peek(true, 100) else { panic!("{command}") };
+        choose(crate::table::find(&arguments[0]).unwrap(), arguments, situation).path
+    }
+
+    #[test]
+    fn the_leader_reads_a_range_but_not_in_a_transaction() {
+        let whole = Situation {
+            has_leader_path: true,
+            lacks_types: false,
+            has_groups: false,
+            is_level_used: &|| false,
+            is_in_transaction: false,
+            database: 0,
+            scripts: &RefCell::default(),
+        };
+        let transaction = Situation { is_in_transaction: true, ..whole };
+        let split = Situation { has_leader_path: false, has_groups: true, ..whole };
+        assert_eq!(path_of("GETRANGE a 0 1", whole), Path::Leader);
+        assert_eq!(path_of("GETRANGE a 0 1", transaction), Path::Store);
+        assert_eq!(path_of("GETRANGE a 0 1", split), Path::Store);
+        assert_eq!(path_of("KEYS *", transaction), Path::Leader);
+    }
+
     #[test]
     fn a_program_without_types_lets_the_leader_decide_what_depends_on_a_type() {
         let situation = Situation {
@@ -116,13 +143,7 @@ mod tests {
             ("SCAN 0", Path::Store),
             ("GET a", Path::Store),
         ] {
-            let mut parser = Parser::default();
-            parser.receive(format!("{command}\r\n").as_bytes());
-            let Ok(Parsed::Command(arguments)) = parser.peek(true, 100) else {
-                panic!("{command}")
-            };
-            let entry = crate::table::find(&arguments[0]).unwrap();
-            assert_eq!(choose(entry, arguments, situation).path, expected, "{command}");
+            assert_eq!(path_of(command, situation), expected, "{command}");
         }
     }
 }

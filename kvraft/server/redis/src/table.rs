@@ -119,7 +119,7 @@ fn each_command_has_one_entry_with_the_forms_of_its_route() {
             Route::Local | Route::Hub => is_local && entry.plain.is_none(),
             Route::Store | Route::ByLevel(_) => entry.plain.is_some(),
             Route::Leader | Route::Internal => entry.on_draft.is_some(),
-            Route::ByScript(_) | Route::AllDatabases | Route::OwnReplica | Route::LeaderIfWhole => {
+            Route::ByScript(_) | Route::AllDatabases | Route::LeaderIfWhole => {
                 entry.plain.is_some() && entry.on_draft.is_some()
             }
         };

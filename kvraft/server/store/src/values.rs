@@ -7,7 +7,6 @@ mod change;
 mod chunks;
 mod deadlines;
 mod draft;
-mod draw;
 mod frozen;
 mod index;
 mod invariants;
@@ -32,6 +31,7 @@ use deadlines::{Deadlines, changed_deadline};
 use key_map::{Entry, KeyMap};
 use kvraft::rsm::Stamp;
 use labgob::Bytes;
+use labrpc::Rng;
 use serde::Deserialize;
 use single::Table;
 use std::collections::BTreeMap;
@@ -155,6 +155,11 @@ impl Values {
     pub(super) fn emptied(&self) -> Self {
         let Self { policy, adds_exactly, max_size, .. } = *self;
         Self { policy, adds_exactly, ..Self::with_max_size(max_size) }
+    }
+
+    /// Returns a key that may have expired, or `None` if there is none. All are equally likely.
+    pub fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
+        self.map.random_key(rng)
     }
 
     /// Begins a new order of use, for the keys that a policy may evict.

@@ -79,7 +79,7 @@ pub(crate) const COMMANDS: &[Entry] = &[
         .sharing(Sharing::Alone)
         .not_plain_in_multi()
         .on_draft(|db, _, out| out.maybe(db.draft.random_key(&mut db.host.rng()), Out::bulk))
-        .route(Route::OwnReplica),
+        .route(Route::LeaderIfWhole),
     plain_read("dbsize", 1, "Returns the number of keys", count).no_keys().group("server"),
     plain_write("flushdb", -1, "Deletes all keys of the database: FLUSHDB [ASYNC | SYNC]", clear)
         .no_keys()

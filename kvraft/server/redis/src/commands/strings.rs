@@ -1,8 +1,11 @@
 //! Commands on the value of a key.
 
 use super::arguments::{for_each_key, key, value};
-use crate::answer::{Answer, Built};
+use crate::answer::{Answer, Built, part_of};
 use crate::batch::requirements::{Extra, Sharing};
+use crate::draft::db::Db;
+use crate::draft::reply::{Done, Out};
+use crate::draft::words::Options;
 use crate::entry::{Entry, Route, plain_read, plain_write};
 use crate::errors::{INFINITE, NOT_AN_INTEGER, wrong_arity};
 use crate::shared::Shared;
@@ -10,6 +13,7 @@ use crate::times::{EX, ExpiryOption, PX, Times};
 use kvraft::rsm::Stamp;
 use kvraft_host::resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_store::{Command, Existing, Expires, MAX_VALUE, OVERHEAD};
+use labgob::Bytes;
 
 pub(crate) const COMMANDS: &[Entry] = &[
     plain_read("get", 2, "Returns the value of a key", get),
@@ -58,7 +62,9 @@ pub(crate) const COMMANDS: &[Entry] = &[
         .not_plain_in_multi()
         .route(Route::ByLevel(|_| true)),
     plain_read("strlen", 2, "Returns the length of the value of a key", length),
-    plain_read("getrange", 4, "Returns a part of a value: GETRANGE key start end", get_range),
+    plain_read("getrange", 4, "Returns a part of a value: GETRANGE key start end", get_range)
+        .on_draft(get_range_in_place)
+        .route(Route::LeaderIfWhole),
     plain_write(
         "setrange",
         4,
@@ -165,11 +171,18 @@ fn add_float(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -
     Ok(Answer::Float)
 }
 
+/// Does `GETRANGE` with the whole value, because the store has no command that reads a part.
 fn get_range(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
     let [start, end] = [2, 3].map(|index| parse_integer(&arguments[index]));
     let range = start.zip(end).ok_or(NOT_AN_INTEGER)?;
     to.push(Command::Get { key: key(&arguments[1])? });
     Ok(Answer::Range(range))
+}
+
+fn get_range_in_place(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    let range = Options(&words[2..]).two_integers()?;
+    let value = db.string(&key(&words[1])?)?;
+    out.bulk(part_of(value.unwrap_or_default(), range))
 }
 
 fn set_range(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {

@@ -9,6 +9,7 @@
 
 mod column;
 mod deadlines;
+mod draw;
 mod uses;
 
 use column::{Column, Minima};
@@ -38,6 +39,8 @@ const SHORT_KEY: usize = 22;
 pub(super) struct KeyMap<V> {
     /// Each leaf has the keys from its own in this map up to that of the next leaf. None is empty.
     leaves: BTreeMap<Bytes, Leaf<V>>,
+    /// The keys of `leaves` in any order, for a [random draw](draw).
+    starts: Vec<Bytes>,
     len: usize,
     by_deadline: Minima,
     uses: Locked<Uses>,
@@ -47,6 +50,8 @@ pub(super) struct KeyMap<V> {
 struct Leaf<V> {
     entries: Vec<(Bytes, V)>,
     columns: Option<Box<Columns>>,
+    /// Its place in [`KeyMap::starts`].
+    number: usize,
 }
 
 #[derive(Clone, Default)]
@@ -147,7 +152,7 @@ impl<V> Leaf<V> {
         }
         let entries = self.entries.split_off(half);
         self.entries.shrink_to_fit();
-        Self { entries, columns }
+        Self { entries, columns, number: 0 }
     }
 }
 
@@ -201,19 +206,19 @@ impl<V> KeyMap<V> {
     pub(crate) fn insert(&mut self, key: Bytes, value: V) -> Option<V> {
         let Some((_, leaf)) = self.leaves.range_mut::<Bytes, _>(..=&key).next_back() else {
             // The new leaf takes all lower keys too.
-            let leaf = Leaf { entries: vec![(key, value)], columns: None };
-            self.leaves.insert(Bytes::default(), leaf);
+            let leaf = Leaf { entries: vec![(key, value)], columns: None, number: 0 };
+            self.add_leaf(Bytes::default(), leaf);
             self.len += 1;
             return None;
         };
-        let Leaf { entries, columns } = leaf;
+        let Leaf { entries, columns, .. } = leaf;
         let at = match search(entries, &key) {
             Ok(at) => return Some(mem::replace(&mut entries[at].1, value)),
             Err(at) => at,
         };
         if entries.len() == MAX_LEAF {
             let upper = leaf.split(&mut self.by_deadline, &mut self.uses.get_mut().minima);
-            self.leaves.insert(upper.entries[0].0.clone(), upper);
+            self.add_leaf(upper.entries[0].0.clone(), upper);
             return self.insert(key, value);
         }
         if entries.len() == entries.capacity() {
@@ -230,7 +235,7 @@ impl<V> KeyMap<V> {
 
     pub(crate) fn remove(&mut self, key: &Bytes) -> Option<V> {
         let (start, leaf) = self.leaves.range_mut::<Bytes, _>(..=key).next_back()?;
-        let Leaf { entries, columns } = leaf;
+        let Leaf { entries, columns, .. } = leaf;
         let at = search(entries, key).ok()?;
         if let Some(columns) = columns {
             columns.deadlines.remove(at, entries, &mut self.by_deadline);
@@ -239,7 +244,7 @@ impl<V> KeyMap<V> {
         let (_, value) = entries.remove(at);
         if entries.is_empty() {
             let start = start.clone();
-            self.leaves.remove(&start);
+            self.remove_leaf(&start);
         } else if 2 * entries.len() < entries.capacity() {
             entries.shrink_to_fit();
         }
@@ -247,12 +252,14 @@ impl<V> KeyMap<V> {
         Some(value)
     }
 
-    /// Removes the last key, to free the map bit by bit. Deadlines and uses are invalid afterwards.
+    /// Removes the last key, to free the map bit by bit. Deadlines, uses and random draws are
+    /// invalid afterwards.
     pub(crate) fn pop_last(&mut self) -> Option<(Bytes, V)> {
         let mut leaf = self.leaves.last_entry()?;
         let entry = leaf.get_mut().entries.pop();
         if leaf.get().entries.is_empty() {
             leaf.remove();
+            self.starts.pop();
             self.by_deadline.pop_last();
             self.uses.get_mut().minima.pop_last();
         }
@@ -293,10 +300,12 @@ impl<V> KeyMap<V> {
         self.leaves.range::<[u8], _>((first, bounds.1)).map(|(_, leaf)| leaf)
     }
 
-    /// Panics if the length or the minima don't match the leaves.
+    /// Panics if the length, the starts or the minima don't match the leaves.
     pub(crate) fn check_invariants(&self) {
         let (mut len, mut by_deadline, mut by_use) = (0, Minima::new(), Minima::new());
-        for Leaf { entries, columns } in self.leaves.values() {
+        assert_eq!(self.starts.len(), self.leaves.len(), "the number of leaves");
+        for (start, Leaf { entries, columns, number }) in &self.leaves {
+            assert_eq!(self.starts[*number], *start, "the start of leaf {number}");
             len += entries.len();
             if let Some(columns) = columns {
                 columns.deadlines.check(entries, &mut by_deadline);
@@ -313,6 +322,7 @@ impl<V> Default for KeyMap<V> {
     fn default() -> Self {
         Self {
             leaves: BTreeMap::new(),
+            starts: Vec::new(),
             len: 0,
             by_deadline: Minima::new(),
             uses: Locked::default(),
@@ -342,6 +352,7 @@ impl<V: Serialize> Serialize for KeyMap<V> {
 mod tests {
     use super::*;
     use labrpc::Rng;
+    use std::iter;
 
     fn key(number: u64) -> Bytes {
         if number == 0 { Bytes::default() } else { number.to_be_bytes()[6..].into() }
@@ -356,8 +367,6 @@ mod tests {
             let (one, inserts) = (key(rng.below(1_000)), step / 10_000 % 2 == 0);
             if rng.chance(if inserts { 9 } else { 0 }, 10) {
                 assert_eq!(map.insert(one.clone(), step), expected.insert(one.clone(), step));
-            } else if rng.chance(1, 20) {
-                assert_eq!(map.pop_last(), expected.pop_last());
             } else {
                 assert_eq!(map.remove(&one), expected.remove(&one));
             }
@@ -372,6 +381,12 @@ mod tests {
                 assert!(map.range((start, end)).eq(wanted.clone()), "{start:?} to {end:?}");
                 assert!(map.range((start, end)).rev().eq(wanted.rev()), "{start:?} to {end:?}");
                 assert_eq!(labgob::encode(&map), labgob::encode(&expected));
+                map.check_invariants();
+            }
+            if step % 1_000 == 0 {
+                let mut freed = map.clone();
+                assert!(iter::from_fn(|| freed.pop_last()).eq(expected.clone().into_iter().rev()));
+                assert!(freed.is_empty() && freed.starts.is_empty());
             }
         }
     }
