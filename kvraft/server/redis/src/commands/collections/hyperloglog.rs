@@ -7,7 +7,7 @@ mod layout;
 use crate::draft::db::Db;
 use crate::draft::reply::{Done, Out};
 use crate::entry::{Entry, read, write};
-use estimate::{REGISTERS, estimate, observe};
+use estimate::{REGISTERS, estimate, histogram, observe};
 use kvraft_store::Expires;
 use kvraft_store::calls::Effect;
 use labgob::Bytes;
@@ -70,12 +70,16 @@ fn add(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 /// Does `PFCOUNT`. Redis stores the result in the string. Here, that would make a read a write.
 fn count(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     if let [_, key] = words
-        && let Some(cached) = find(db, key)?.and_then(Stored::cached_count)
+        && let Some(stored) = find(db, key)?
     {
-        return out.integer(cached);
+        if let Some(cached) = stored.cached_count() {
+            return out.integer(cached);
+        }
+        db.work(stored.bytes.len())?;
+        return out.integer(estimate(&stored.histogram()?));
     }
     let (registers, _) = union(db, &words[1..])?;
-    out.integer(estimate(&registers))
+    out.integer(estimate(&histogram(registers.as_chunks().0.iter().copied())))
 }
 
 /// Does `PFMERGE`. The destination is a source too.

@@ -33,13 +33,24 @@ fn murmur_64a(bytes: &[u8]) -> u64 {
     fold(fold(hash).wrapping_mul(FACTOR))
 }
 
+/// How many registers have each value.
+pub(crate) type Histogram = [u32; 64];
+
+/// Counts the values of registers, which come in fours.
+pub(crate) fn histogram(registers: impl Iterator<Item = [u8; 4]>) -> Histogram {
+    // Neighbours often have the same value. With one table, each count would wait for the last.
+    let mut tables = [[0; 64]; 4];
+    for four in registers {
+        for (table, value) in tables.iter_mut().zip(four) {
+            table[usize::from(value)] += 1;
+        }
+    }
+    std::array::from_fn(|value| tables.iter().map(|table| table[value]).sum())
+}
+
 /// Estimates the number of elements, with the improved estimator of Otmar Ertl, "New cardinality
 /// estimation algorithms for HyperLogLog sketches" (2017).
-pub(crate) fn estimate(registers: &[u8]) -> i64 {
-    let mut with_value = [0_u32; 64];
-    for value in registers {
-        with_value[usize::from(*value)] += 1;
-    }
+pub(crate) fn estimate(with_value: &Histogram) -> i64 {
     let all = REGISTERS as f64;
     let mut sum = all * tau((all - f64::from(with_value[PATTERN_BITS + 1])) / all);
     for count in with_value[1..=PATTERN_BITS].iter().rev() {

@@ -12,8 +12,9 @@
 //! | `01nnnnnn nnnnnnnn` | n + 1 zeros |
 //! | `1vvvvvnn` | n + 1 times the value v + 1 |
 
-use super::estimate::REGISTERS;
+use super::estimate::{Histogram, REGISTERS, histogram};
 use crate::draft::reply::{Done, ensure};
+use std::ops::Range;
 
 const MAGIC: &[u8; 4] = b"HYLL";
 const HEADER: usize = 16;
@@ -72,12 +73,40 @@ impl<'a> Stored<'a> {
     /// Raises each register to at least the value that it has here.
     pub(crate) fn merge_into(self, registers: &mut [u8]) -> Done {
         if self.encoding == Encoding::Dense {
-            for (index, register) in registers.iter_mut().enumerate() {
-                *register = dense_register(self.bytes, index).max(*register);
+            for (four, own) in registers.as_chunks_mut::<4>().0.iter_mut().zip(self.dense_fours()) {
+                *four = std::array::from_fn(|at| four[at].max(own[at]));
             }
             return Ok(());
         }
-        let (mut bytes, mut rest) = (self.bytes[HEADER..].iter().copied(), registers);
+        self.for_each_run(|run, value| {
+            if value > 0 {
+                for register in &mut registers[run] {
+                    *register = value.max(*register);
+                }
+            }
+        })
+    }
+
+    pub(crate) fn histogram(self) -> Done<Histogram> {
+        if self.encoding == Encoding::Dense {
+            return Ok(histogram(self.dense_fours()));
+        }
+        let mut with_value = [0; 64];
+        self.for_each_run(|run, value| with_value[usize::from(value)] += run.len() as u32)?;
+        Ok(with_value)
+    }
+
+    /// Iterates over the registers of a dense string. Three bytes have four of them.
+    fn dense_fours(self) -> impl Iterator<Item = [u8; 4]> {
+        self.bytes[HEADER..].as_chunks().0.iter().map(|&[low, middle, high]| {
+            let bits = u32::from_le_bytes([low, middle, high, 0]);
+            std::array::from_fn(|at| (bits >> (at * REGISTER_BITS)) as u8 & REGISTER_MASK as u8)
+        })
+    }
+
+    /// Calls `visit` with the registers and the value of each run of a sparse string.
+    fn for_each_run(self, mut visit: impl FnMut(Range<usize>, u8)) -> Done {
+        let (mut bytes, mut start) = (self.bytes[HEADER..].iter().copied(), 0);
         while let Some(byte) = bytes.next() {
             let (value, more) = match byte {
                 VALUES.. => ((byte >> 2 & 0x1f) + 1, usize::from(byte & 3)),
@@ -87,12 +116,12 @@ impl<'a> Stored<'a> {
                 }
                 _ => (0, usize::from(byte)),
             };
-            let run = rest.split_off_mut(..=more).ok_or(CORRUPTED)?;
-            for register in run {
-                *register = value.max(*register);
-            }
+            let end = start + 1 + more;
+            ensure(end <= REGISTERS, CORRUPTED)?;
+            visit(start..end, value);
+            start = end;
         }
-        ensure(rest.is_empty(), CORRUPTED)
+        ensure(start == REGISTERS, CORRUPTED)
     }
 }
 
@@ -158,8 +187,9 @@ pub(crate) fn encode(registers: &[u8], encoding: Encoding) -> Vec<u8> {
     }
     let mut bytes = header(Encoding::Dense);
     bytes.resize(DENSE_BYTES, 0);
-    for (index, value) in registers.iter().enumerate() {
-        set_dense_register(&mut bytes, index, *value);
+    let threes = bytes[HEADER..].as_chunks_mut().0;
+    for (three, &[a, b, c, d]) in threes.iter_mut().zip(registers.as_chunks().0) {
+        *three = [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2];
     }
     bytes
 }
@@ -202,14 +232,18 @@ mod tests {
         Ok(registers)
     }
 
+    fn count(bytes: &[u8]) -> Done<i64> {
+        Ok(estimate(&Stored::parse(bytes)?.histogram()?))
+    }
+
     #[test]
     fn both_encodings_keep_all_registers_and_the_estimate_is_close() {
         let mut registers = vec![0; REGISTERS];
         let mut dense = encode(&registers, Encoding::Dense);
         let mut added = 0;
-        for count in [0, 1, 100, 1_500, 2_500, 200_000] {
+        for size in [0, 1, 100, 1_500, 2_500, 200_000] {
             let new: Vec<_> =
-                (added..count).map(|it| observe(format!("e{it}").as_bytes())).collect();
+                (added..size).map(|it| observe(format!("e{it}").as_bytes())).collect();
             for &(index, value) in &new {
                 registers[index] = registers[index].max(value);
             }
@@ -217,11 +251,12 @@ mod tests {
                 dense[offset..offset + part.len()].copy_from_slice(&part);
             }
             let smallest = encode(&registers, Encoding::Sparse);
-            assert_eq!(smallest.len() < DENSE_BYTES, count <= 1_500);
+            assert_eq!(smallest.len() < DENSE_BYTES, size <= 1_500);
             assert_eq!(registers_of(&smallest).unwrap(), registers);
             assert_eq!(dense, encode(&registers, Encoding::Dense));
-            assert!((estimate(&registers) - count).abs() <= count / 50, "{count}");
-            added = count;
+            assert_eq!(count(&smallest).unwrap(), count(&dense).unwrap());
+            assert!((count(&dense).unwrap() - size).abs() <= size / 50, "{size}");
+            added = size;
         }
     }
 
@@ -231,9 +266,8 @@ mod tests {
         for bytes in
             [&empty[..9], &empty[..HEADER], &empty[..=HEADER], &[&empty[..], &[0]].concat()]
         {
-            assert!(registers_of(bytes).is_err(), "{bytes:?}");
+            assert!(registers_of(bytes).is_err() && count(bytes).is_err(), "{bytes:?}");
         }
-        let highest = registers_of(&encode(&[63; REGISTERS], Encoding::Sparse)).unwrap();
-        assert_eq!(estimate(&highest), i64::MAX);
+        assert_eq!(count(&encode(&[63; REGISTERS], Encoding::Sparse)).unwrap(), i64::MAX);
     }
 }
