@@ -117,6 +117,12 @@ pub(crate) fn replay(
             console.say(format_args!("n{number} has no events; is there such a node?"));
         }
     }
+    if arguments.from.is_some_and(|it| u128::from(it) > report.simulated.as_nanos()) {
+        let end = report.simulated.as_secs_f64();
+        console.say(format_args!(
+            "no events to show: --from takes seconds, and the run ends at {end:.2}"
+        ));
+    }
     if to_stdout {
         write_trace(&shown, console)?;
     }

@@ -343,6 +343,8 @@ fn a_replay_can_omit_records() {
 
     let (status, _, err) = lab(&["replay", "basic_agree_2b", "--seed", "1", "--node", "9"]);
     assert_eq!((status, err.as_str()), (WELL, "n9 has no events; is there such a node?\n"));
+    let (_, _, err) = lab(&["replay", "basic_agree_2b", "--seed", "1", "--from", "1000"]);
+    assert!(err.starts_with("no events to show: --from takes seconds, and the run ends"), "{err}");
 }
 
 #[test]
