@@ -39,5 +39,8 @@ pub mod submission;
 mod submission_grader;
 mod table;
 
+// The manifest says why.
+use log as _;
+
 #[allow(clippy::disallowed_types, reason = "compilers and submissions take real time")]
 type Stopwatch = std::time::Instant;
