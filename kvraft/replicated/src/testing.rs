@@ -6,7 +6,8 @@
 //! Simulations run several times slower without optimisation. Set `opt-level = 1` under
 //! `[profile.dev]` in your workspace's root manifest: Cargo ignores the profiles of dependencies.
 //!
-//! Feeds and the tasks of a program aren't simulated. Test them on a [`LocalCluster`].
+//! Feeds, a program's tasks and its own queries aren't simulated. Test them on a
+//! [`LocalCluster`].
 
 mod bursts;
 mod hardware;
