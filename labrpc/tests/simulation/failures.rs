@@ -139,16 +139,18 @@ fn the_command_replays_only_its_own_simulation() {
     }
 }
 
-/// Runs itself in another process, with a value that version 0.8.0 has printed for this test.
+/// Runs itself in another process, with what versions 0.8.0 and 0.9.0 have printed for this test.
 #[test]
 fn a_saved_command_of_a_test_with_fewer_faults_is_replayed() {
     const NAME: &str = "failures::a_saved_command_of_a_test_with_fewer_faults_is_replayed";
     let test = idle().always("both run", |world| world.processes().count() == 2);
     if std::env::var_os("LABRPC_REPLAY").is_some() {
         assert_fails(&test, "both run", &["It is a replay."]);
-    } else {
+        return;
+    }
+    for case in ["76e0 seed 2, crash n0#0 125ms", "a4a1 seed 13, crash n0#0 31.25ms"] {
         let output = Command::new(std::env::current_exe().unwrap())
-            .env("LABRPC_REPLAY", "76e0 seed 2, crash n0#0 125ms")
+            .env("LABRPC_REPLAY", case)
             .args(["--exact", NAME])
             .output()
             .unwrap();

@@ -1,4 +1,4 @@
-//! Reads `removed-0.8.0.txt` and `messages-0.8.0.txt` in `data`.
+//! Reads `removed-0.8.0.txt` and `messages-*.txt` in `data`.
 
 use raft::labrpc::{Disk, ManualDriver, NodeId, Persister};
 use raft::{Config, Consensus, Message, Raft, RequestVote, Term};
@@ -42,9 +42,10 @@ pub fn a_removed_server_stays_removed() {
     assert_eq!((raft.status().term, driver.sent), (Term::new(2), Vec::new()));
 }
 
-/// Each line of the file has the bytes of a message, and its kind.
+/// Each line of the files has the bytes of a message, and its kind.
 pub fn messages_keep_their_bytes() {
-    for line in include_str!("../data/messages-0.8.0.txt").lines() {
+    let old = include_str!("../data/messages-0.8.0.txt").lines();
+    for line in old.chain(include_str!("../data/messages-0.9.0.txt").lines()) {
         let (bytes, kind) = line.split_once(' ').unwrap();
         let (bytes, message) = (from_hex(bytes), message(kind));
         assert_eq!(message.encode(), bytes, "{kind}");
@@ -58,6 +59,8 @@ fn message(kind: &str) -> Message {
     let (term, last, index) = (Term::new(3), LogId::new(2, 600), Index::new(599));
     let mut entries = Entries::default();
     entries.push(term, b"x = 1");
+    let members = Members::first(&PEERS).after(&Change::AddLearner { note: b"d:1".into() });
+    let members = members.unwrap();
     match kind {
         "vote?" => Message::RequestVote(RequestVote { term, last }),
         "vote" => Message::RequestVoteReply(RequestVoteReply { term, granted: true }),
@@ -82,6 +85,14 @@ fn message(kind: &str) -> Message {
         }
         "rejoin?" => Message::Rejoin(Rejoin { number: 5 }),
         "rejoin" => Message::RejoinReply(RejoinReply { term, number: 5 }),
+        "lead?" => Message::CanLead { term, index },
+        "lead" => Message::ReadyToLead { term },
+        "timeout" => Message::TimeoutNow { term },
+        "removed" => Message::Removed { term, members },
+        "install-members" => {
+            let (state, members) = (b"x".into(), Some(members));
+            Message::InstallSnapshot(InstallSnapshot { term, last, state, members })
+        }
         _ => panic!("{kind}"),
     }
 }

@@ -1,7 +1,7 @@
-//! Saved cases of `labrpc` 0.8.0, with chains of faults and windows. Each node sends numbers to the
-//! next one.
+//! Saved cases of `labrpc` 0.8.0, with chains of faults and windows, and of 0.9.0, with faults at
+//! restarts. Each node sends numbers to the next one.
 
-use labrpc::{Context, Instant, NodeId, Process, Simulation, Wire};
+use labrpc::{Context, Instant, NodeId, Persister, Process, Simulation, Wire};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -58,5 +58,31 @@ pub fn saved_cases_are_replayed_exactly() {
             world.node(NodeId::new(1)).unwrap().heard == heard
         });
         assert_eq!(ring.all_faults().jobs(1).replay_exactly(case).check().runs(), 1);
+    }
+}
+
+/// Each case, with the numbers that node 1 hears in its last life. 0 means that it found its disk.
+const RESTARTS: [(&str, &[u64]); 4] = [
+    ("seed 1, real, crash n1#5 30ms", &[0, 5, 6, 7, 8]),
+    ("seed 1, real, lose-disk n1#5 30ms", &[5, 6, 7, 8]),
+    ("seed 1, real, delay-to-restart:25ms n0-n1#0 1s, crash n1#5 30ms", &[0, 5, 1, 6, 7, 8]),
+    ("seed 1, real, repeat-at-restart:0ms n0-n1#0 1s, crash n1#5 30ms", &[0, 1, 5, 6, 7, 8]),
+];
+
+pub fn cases_with_restarts_are_replayed_exactly() {
+    for (case, heard) in RESTARTS {
+        let ring = Simulation::new(|world| {
+            for _ in 0..3 {
+                world.add(|cx| {
+                    let heard = cx.disk.state().iter().map(|it| u64::from(*it)).collect();
+                    cx.disk.save_state(&[0]);
+                    Node { sent: 0, next: cx.now, heard }
+                });
+            }
+        });
+        let ring = ring.finally("node 1 hears the same numbers", move |world| {
+            world.node(NodeId::new(1)).unwrap().heard == heard
+        });
+        assert_eq!(ring.max_lost_disks(1).jobs(1).replay_exactly(case).check().runs(), 1);
     }
 }

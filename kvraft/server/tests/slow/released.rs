@@ -7,6 +7,7 @@ mod databases;
 mod eviction;
 mod machines;
 mod store;
+mod time_of_day;
 
 use crate::answers;
 use crate::machine::{
@@ -42,6 +43,9 @@ const CONTACTS_SAMPLE: Range<u16> = 21_463..21_467;
 
 /// The port of a server of 0.7.0, its Sentinel port, and one more.
 const STORE_SAMPLE: Range<u16> = 21_470..21_473;
+
+/// The ports of a server and two groups of 0.9.0, and one more.
+const TIME_SAMPLE: Range<u16> = 21_474..21_478;
 
 /// Unpacks stored data in a new folder.
 fn unpack(name: &str) -> TempDir {

@@ -65,6 +65,7 @@ fn recordings_of_the_store_are_replayed() {
         expect(&format!("replay {folder}"), 0, " steps");
     }
     expect("replay members-0.8.0", 0, "server 1, 226 steps: wrote the same to its disk");
+    expect("replay recording-0.9.0", 0, "server 1, 168 steps: wrote the same to its disk");
 }
 
 #[test]
@@ -127,6 +128,7 @@ fn the_environment_raises_the_number_of_runs() {
 #[test]
 fn cases_with_chains_and_windows() {
     windows::saved_cases_are_replayed_exactly();
+    windows::cases_with_restarts_are_replayed_exactly();
 }
 
 #[test]

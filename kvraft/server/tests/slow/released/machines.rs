@@ -3,6 +3,9 @@
 #[path = "../../../../../tests/released/programs/orders.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "it is written as users write")]
 mod orders;
+#[path = "../../../../../tests/released/programs/outbox.rs"]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "it is written as users write")]
+mod outbox;
 #[path = "../../../../../tests/released/programs/shelf.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "it is written as users write")]
 mod shelf;
@@ -36,5 +39,14 @@ fn a_machine_with_a_table_and_a_feed() {
     let folder = unpack("tables-0.5.0.tar.xz", port);
     deadline::run(move || {
         orders::the_folder_and_the_backup_open(folder.path(), &format!("127.0.0.1:{port}"));
+    });
+}
+
+#[test]
+fn a_machine_with_skipped_rows_and_request_ids() {
+    let port = free_port();
+    let folder = unpack("feeds-0.9.0.tar.xz", port);
+    deadline::run(move || {
+        outbox::the_folder_and_the_backup_open(folder.path(), &format!("127.0.0.1:{port}"));
     });
 }
