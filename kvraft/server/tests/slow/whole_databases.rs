@@ -1,7 +1,9 @@
 //! Whole databases in a store with groups, with real servers.
 
 use crate::groups::expect_soon;
-use crate::machine::{Client, KillOnDrop, Machine, fails, run, succeeds, wait_for};
+use crate::machine::{Client, KillOnDrop, Machine, fails, program, run, succeeds, wait_for};
+use std::process::Stdio;
+use support::deadline;
 
 impl Machine {
     /// Starts two clusters, and waits until both can write.
@@ -105,6 +107,25 @@ fn a_join_does_not_turn_on_the_databases_unasked() {
     fails(&join, "send DATABASES ENABLE first");
     machine.client(3).expect(&[("SELECT 1", "ERR"), ("DATABASES ENABLE", "OK")]);
     succeeds(&join, "keeps all databases whole");
+}
+
+#[test]
+fn the_first_join_needs_a_choice_even_with_force() {
+    let machine = Machine::new();
+    let _servers = machine.two_clusters();
+    fails(&format!("{} --force", machine.join(2, 1)), "--whole keeps database 0 in one group");
+    succeeds(&format!("{} --whole", machine.join(2, 1)), "keeps all databases whole");
+}
+
+#[test]
+fn local_groups_keep_database_0_whole() {
+    let (machine, mut command) = (Machine::new(), program());
+    command.args(["--groups=2", "--servers=1", &format!("--port={}", machine.port(1)), "--data"]);
+    let mut local =
+        KillOnDrop(command.arg(machine.path("")).stdout(Stdio::piped()).spawn().unwrap());
+    assert!(deadline::lines(&mut local.0).any(|line| line.starts_with("group 2")));
+    expect_soon(machine.port(2), "RPUSH jobs a", "1");
+    succeeds(&format!("status {}", machine.address(1)), "database 0 is whole");
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! Deleted data leaves the files of real servers, and lost data doesn't pass for a backup.
 
 use crate::groups::expect_soon;
-use crate::machine::{KillOnDrop, Machine, fails, start_new, stop, succeeds, wait_for};
+use crate::machine::{KillOnDrop, Machine, program, start_new, stop, succeeds, wait_for};
 use std::fs;
 use std::path::Path;
+use support::deadline;
 
 const SECRET: &str = "12-Example-Street";
 
@@ -67,6 +68,10 @@ fn the_first_backup_of_an_emptied_cluster_is_no_success() {
     fs::remove_dir_all(machine.path(1)).unwrap();
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     expect_soon(machine.port(1), "SET new 1", "OK");
-    fails(&backup, "has 3 and is of another cluster");
+    let arguments = ["backup", &machine.path("series"), "--keep=1", &machine.address(1)];
+    let output = deadline::output(program().args(arguments));
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(text.contains("has 3 and is of another cluster"), "{output:?}");
+    assert_eq!(output.status.code(), Some(3));
     assert!(!machine.client(1).ask("INFO disk").contains("backup_age_seconds"));
 }

@@ -3,6 +3,7 @@
 use super::{REDIS, expect, fill, import, repeat, start_redis};
 use crate::groups::expect_soon;
 use crate::machine::{DEFAULT_LOG_LIMIT, KillOnDrop, Machine, program, succeeds, wait_for};
+use std::fs;
 use std::process::{Command, Stdio};
 use support::or_skip;
 
@@ -95,6 +96,26 @@ fn whole_databases_of_any_group_are_imported_and_exported() {
     fill(&mut redis, "FLUSHALL");
     expect(export(&address, &machine).spawn(), 0, &["keys copied: 4\n"]);
     redis.expect(&[("HGET h f", "2"), ("SELECT 1", "OK"), ("LPOP l", "1")]);
+}
+
+#[test]
+fn an_export_of_groups_is_incomplete_if_its_user_may_not_read_all_databases() {
+    let (machine, _redis, _) = or_skip!(start_redis(&[]));
+    let [users, admin] = ["users", "admin"].map(|name| machine.path(name));
+    let text = "[ops]\npasswords = ['a']\nrole = 'admin'\n\
+        [shop]\npasswords = ['b']\nrole = 'write'\ndatabases = [0]";
+    fs::write(&users, text).unwrap();
+    fs::write(&admin, "a").unwrap();
+    let _servers = [1, 2].map(|it| KillOnDrop(machine.start_group(it, &["--users-file", &users])));
+    succeeds(&format!("{} --whole --password-file {admin}", machine.join(2, 1)), "");
+    let as_user = |password| {
+        let mut command = export(&machine.address(REDIS), &machine);
+        command.env("KVRAFT_PASSWORD", password);
+        command
+    };
+    expect(as_user("b").spawn(), 3, &["databases that this user may not read"]);
+    expect(as_user("b").arg("--database=0").spawn(), 0, &[]);
+    expect(as_user("a").spawn(), 0, &[]);
 }
 
 #[test]
