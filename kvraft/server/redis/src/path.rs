@@ -78,7 +78,7 @@ pub(crate) fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situati
             if_whole(Path::Leader)
         }
         Route::Store => anywhere(Path::Store),
-        // On the leader's path, the transaction's writes would raise the level.
+        // `GETRANGE` would take the transaction's writes to the leader's path too.
         Route::LeaderIfWhole if situation.is_in_transaction => anywhere(Path::Store),
         Route::ByLevel(depends_on_type) if !depends_on_type(arguments) => anywhere(Path::Store),
         Route::ByLevel(_) if (situation.is_level_used)() => anywhere(Path::Leader),

@@ -7,6 +7,7 @@ use kvraft_store::calls::{Draft, Effect, MAX_NOTIFICATION_BYTES, Message};
 use kvraft_store::{Command, Response, Store};
 use labgob::Bytes;
 use labrpc::Rng;
+use std::collections::BTreeSet;
 
 /// Returns a store whose key `k` expires at 100 ms, and the version of that key.
 fn watched_store() -> (Store, [(Bytes, i64); 1]) {
@@ -137,4 +138,18 @@ fn a_draft_copies_no_long_string_to_change_a_part() {
         draft.read_part(b"k", 500_000, &mut [0]);
     });
     assert!(allocated.bytes_total < 1 << 16, "{allocated:?}");
+}
+
+#[test]
+fn each_live_key_can_be_drawn_also_among_expired_ones() {
+    let expiring = (0..3_000).map(|it| set(0, &format!("e{it}"), "1", 100));
+    let store = store(expiring.chain(["a", "y", "z"].map(|key| put(key, "1"))));
+    let (mut draft, mut rng) = (Draft::for_writes(store.values(), at(100)), Rng::new(1));
+    let mut drawn = |draft: &Draft<'_>| -> BTreeSet<Bytes> {
+        (0..40).map(|_| draft.random_key(&mut rng).unwrap().clone()).collect()
+    };
+    assert_eq!(drawn(&draft), ["a", "y", "z"].map(Bytes::from).into());
+    draft.run(&put("b", "1"));
+    draft.run(&Command::Delete { key: "y".into() });
+    assert_eq!(drawn(&draft), ["a", "b", "z"].map(Bytes::from).into());
 }

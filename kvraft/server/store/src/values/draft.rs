@@ -412,9 +412,16 @@ impl<'a> Draft<'a> {
 
     /// Returns a key at random.
     pub fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
-        // The store's key may be gone in the draft. So take the next key, or else the first.
-        let after = self.base.random_key(rng).map(|key| &**key);
-        self.keys(after).next().or_else(|| self.keys(None).next())
+        const NEIGHBOURS: usize = 32;
+        let drawn = self.base.random_key(rng);
+        if self.changed.is_empty() && drawn.is_some_and(|key| self.exists(key)) {
+            return drawn;
+        }
+        // The store lacks the draft's new keys, and many of its own may have expired together.
+        let after = drawn.map(|key| &**key);
+        let up_to_drawn = self.keys(None).take_while(|key| Some(&***key) <= after);
+        let next: Vec<_> = self.keys(after).chain(up_to_drawn).take(NEIGHBOURS).collect();
+        rng.pick(&next).copied()
     }
 
     /// Adds two numbers as [`Command::AddFloat`] does.
