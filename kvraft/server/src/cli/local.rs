@@ -142,14 +142,12 @@ fn access() -> Access {
     Access { certificates: None, password_file: file.map(PathBuf::from) }
 }
 
-/// Tells the user of the variables that only `kvraft serve` reads.
+/// Tells the user of the variables that a local cluster doesn't read.
 fn check_variables() -> Result<(), String> {
     let options = clap::Command::new("").arg(clap::Arg::new("").long("password-file"));
     variables::check_no_lost_login(&options)?;
     for name in variables::unknown(&options) {
-        warn(&format!(
-            "kvraft: {name} has no effect on a local cluster. For that, use 'kvraft serve'"
-        ));
+        warn(&format!("kvraft: {name} has no effect on a local cluster: see --help"));
     }
     Ok(())
 }

@@ -9,14 +9,18 @@ pub(crate) fn name_for(option: &str) -> String {
     format!("{PREFIX}{}", option.replace('-', "_").to_uppercase())
 }
 
-/// Refuses a misspelled variable that would leave the store open to all clients.
+/// Refuses a variable without an effect that would leave the store open to all clients.
 pub(crate) fn check_no_lost_login(command: &Command) -> Result<(), String> {
-    let is_for_login =
-        |name: &String| ["PAS", "USER"].iter().any(|it| name.to_uppercase().contains(it));
+    // A configuration file can name a password file or a users file.
+    let is_for_login = |name: &String| {
+        let name = name.to_uppercase();
+        name.contains("PAS") || name.contains("USER") || name == "KVRAFT_CONFIG"
+    };
     let Some(name) = unknown(command).into_iter().find(is_for_login) else { return Ok(()) };
     let right: Vec<_> = known(command).into_iter().filter(is_for_login).collect();
     Err(format!(
-        "the variable {name} has no effect, so clients would need no password. Use {}, or remove it",
+        "the variable {name} has no effect, so clients might need no password. Use {}, or \
+         remove it",
         right.join(" or ")
     ))
 }
@@ -36,7 +40,7 @@ fn known(command: &Command) -> Vec<String> {
 /// Returns the variables that are set and look like options of `command`, but aren't.
 pub(crate) fn unknown(command: &Command) -> Vec<String> {
     let (mut found, known) = (Vec::new(), known(command));
-    for (name, _) in env::vars_os() {
+    for (name, _) in env::vars_os().filter(|(_, value)| !value.is_empty()) {
         let name = name.to_string_lossy().into_owned();
         // Kubernetes sets such variables for each service whose name begins with 'kvraft'.
         let is_of_service = name.contains("_PORT") || name.contains("_SERVICE_");

@@ -47,7 +47,7 @@ fn likely_mistakes_are_named_and_still_work() {
 fn a_misspelled_variable_does_not_leave_the_store_open() {
     let machine = Machine::new();
     let server = machine.start_after("export KVRAFT_PASWORD=secret", 1, &machine.address(1), &[]);
-    machine.expect_failure(1, server, "KVRAFT_PASWORD has no effect, so clients would need no");
+    machine.expect_failure(1, server, "KVRAFT_PASWORD has no effect, so clients might need no");
 }
 
 #[test]
@@ -62,7 +62,8 @@ fn a_local_cluster_ignores_no_variable_for_a_login() {
     fs::write(machine.path("password"), "secret\n").unwrap();
     {
         let mut command = local("KVRAFT_PASSWORD_FILE");
-        command.env("KVRAFT_CERTIFICATES", "certificates").stdout(Stdio::piped());
+        command.env("KVRAFT_CERTIFICATES", "certificates").env("KVRAFT_USERS_FILE", "");
+        command.stdout(Stdio::piped());
         command.stderr(File::create(machine.path("warnings")).unwrap());
         let mut cluster = KillOnDrop(command.spawn().unwrap());
         let mut first_line = String::new();
@@ -74,7 +75,7 @@ fn a_local_cluster_ignores_no_variable_for_a_login() {
     }
     let warnings = fs::read_to_string(machine.path("warnings")).unwrap();
     assert!(warnings.contains("KVRAFT_CERTIFICATES has no effect"), "{warnings}");
-    for variable in ["KVRAFT_USERS_FILE", "KVRAFT_PASWORD"] {
+    for variable in ["KVRAFT_USERS_FILE", "KVRAFT_PASWORD", "KVRAFT_CONFIG"] {
         let error = String::from_utf8(deadline::output(&mut local(variable)).stderr).unwrap();
         assert!(error.contains(&format!("{variable} has no effect, so clients")), "{error}");
     }
