@@ -92,7 +92,7 @@ impl Run {
 }
 
 pub(crate) fn foreign() -> Foreign {
-    Foreign { codec: AnyMessage::codec::<Message>(), prepare }
+    Foreign { codec: AnyMessage::codec::<Message>(), prepare, pause_ms: 6 }
 }
 
 fn prepare(simulation: &mut Simulation) {

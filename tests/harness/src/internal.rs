@@ -30,6 +30,9 @@ pub struct Foreign {
     pub codec: Codec<AnyMessage>,
     /// Sets up each simulation, before its first node starts.
     pub prepare: fn(&mut Simulation),
+    /// Clients that work for a fixed time pause before each operation: for at most this time,
+    /// multiplied by their number. An operation costs far more CPU time than in Rust.
+    pub pause_ms: u64,
 }
 
 impl Foreign {

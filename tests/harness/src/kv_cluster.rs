@@ -156,6 +156,12 @@ impl KvCluster {
         self.simulation.cluster(0)
     }
 
+    /// Returns the longest pause between the operations of a client, if this many clients work at
+    /// once. It is 0 for a solution in Rust.
+    pub fn longest_pause_ms(&self, clients: u64) -> u64 {
+        self.kv.foreign.map_or(0, |it| it.pause_ms * clients)
+    }
+
     /// Returns whether any live server shows its Raft: see
     /// [`LabServer::replica`](crate::node::LabServer::replica).
     pub fn shows_raft(&self) -> bool {

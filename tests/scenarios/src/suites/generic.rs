@@ -73,7 +73,11 @@ async fn client(
         lab.put(client, number.to_string(), value.clone()).await;
     }
     let written = next;
+    let longest_pause_ms = lab.cluster().longest_pause_ms(load.clients);
     while !done.get() {
+        if longest_pause_ms > 0 {
+            lab.sleep_between(0..longest_pause_ms).await;
+        }
         let key = if load.random_keys { lab.below(load.clients) } else { number }.to_string();
         let token = token(number, next);
         if lab.chance(1, 2) {
