@@ -166,7 +166,7 @@ impl Course {
     /// Returns why a lab can't be tested, if it can't.
     pub(crate) fn obstacle(&self, lab: Lab) -> Option<String> {
         if self.year >= 2025 && lab != Lab::Raft {
-            return Some("of the labs since 2025, golab tests only Raft".to_string());
+            return Some("of the labs since 2025, `golab run` tests only Raft".to_string());
         }
         let package = self.package(lab);
         let handler = match lab {

@@ -76,7 +76,9 @@ fn suspect_places(failure: &Failure, trace: &[Record]) -> Vec<String> {
     } else if failure.property == Unsafe::SameOnAllServers.name() {
         found.extend(places::loops_over_maps(trace));
     } else if failure.property == Unsafe::ElectionSafety.name() {
-        found.extend(places::save_before_restart(trace));
+        found.extend(places::unsaved_vote(trace));
+    } else if failure.property == Unsafe::StateMachineSafety.name() {
+        found.extend(places::unsaved_entries(trace));
     }
     found.extend(places::save_without_snapshot(trace));
     found.extend(places::outdated_gaps(trace));

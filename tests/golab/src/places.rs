@@ -68,23 +68,44 @@ pub(crate) fn loops_over_maps(trace: &[Record]) -> Option<String> {
     paragraph(title, lines)
 }
 
-/// Says where each server that has crashed in the latest term saved last before its crash.
-pub(crate) fn save_before_restart(trace: &[Record]) -> Option<String> {
-    let term_in = |record| Some(detail_of(record, STATUS)?.split_once(' ')?.0);
-    let last_term = trace.iter().rev().find_map(term_in)?;
-    let mut lines = Vec::new();
+/// The last save of a server before a crash.
+struct LastSave<'a> {
+    /// The server's term at the crash.
+    term: Option<&'a str>,
+    line: String,
+}
+
+fn term_in(record: &Record) -> Option<&str> {
+    Some(detail_of(record, STATUS)?.split_once(' ')?.0)
+}
+
+fn saves_before_crashes(trace: &[Record]) -> Vec<LastSave<'_>> {
+    let mut saves = Vec::new();
     for (at, crash) in trace.iter().enumerate() {
         let (Event::Crash { .. }, Some(node)) = (&crash.event, crash.node) else { continue };
         let life = || latest_life(&trace[..at], node);
-        if life().find_map(term_in) == Some(last_term)
-            && let Some(calls) = life().find_map(|it| clue(it, "save"))
-        {
-            lines.push(format!("{node}, before event {}, at {calls}", crash.number));
+        if let Some(calls) = life().find_map(|it| clue(it, "save")) {
+            let line = format!("{node}, before event {}, at {calls}", crash.number);
+            saves.push(LastSave { term: life().find_map(term_in), line });
         }
     }
+    saves
+}
+
+/// Says where each server that has crashed in the latest term saved last before its crash.
+pub(crate) fn unsaved_vote(trace: &[Record]) -> Option<String> {
+    let last_term = trace.iter().rev().find_map(term_in)?;
+    let saves = saves_before_crashes(trace).into_iter().filter(|it| it.term == Some(last_term));
     let title = "A server has crashed in this term. If it has voted twice, its vote is missing \
                  from what it saved last, or isn't read at its restart. It saved here";
-    paragraph(title, lines)
+    paragraph(title, saves.map(|it| it.line))
+}
+
+/// Says where the servers saved last before their crashes, the latest crash first.
+pub(crate) fn unsaved_entries(trace: &[Record]) -> Option<String> {
+    let title = "Servers have crashed. If one has lost entries, it changed its log after its last \
+                 save, or doesn't read the log at its restart. They saved last here";
+    paragraph(title, saves_before_crashes(trace).into_iter().rev().map(|it| it.line))
 }
 
 /// Finds the crashes that may have come between saving a trimmed log and saving its snapshot.

@@ -80,6 +80,14 @@ fn a_changed_skeleton_is_not_unsafe() {
 }
 
 #[test]
+fn after_lost_entries_the_last_saves_are_shown() {
+    let copy = or_skip!(copy_of_course());
+    edit(&copy, "raft/follower.go", "\t\trf.persist()", "");
+    let text = golab(copy.path(), &[], "run persist1_2c persist2_2c persist3_2c --seeds 4", 1);
+    assert_has(&text, &["state machine safety", "They saved last here", "(*Raft).persist, from"]);
+}
+
+#[test]
 fn the_trace_has_plain_words() {
     let text = golab(&or_skip!(course()), &[], "replay double_vote_2x --seed 0", 0);
     assert_has(&text, &["clock stands still", "holds messages back"]);

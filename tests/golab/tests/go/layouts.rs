@@ -75,5 +75,8 @@ fn the_layout_of_2025_needs_no_module_from_the_network() {
     rename(&copy, "raft", "raft1");
     let text = golab(copy.path(), &[], "replay TestPersist13C --seed 0", 0);
     assert_has(&text, &["persist1_3c", "printed: tag: title: details"]);
-    assert_has(&golab(copy.path(), &[], "list raft1", 0), &["since 2025, golab tests only Raft"]);
+    assert_has(
+        &golab(copy.path(), &[], "list raft1", 0),
+        &["since 2025, `golab run` tests only Raft"],
+    );
 }

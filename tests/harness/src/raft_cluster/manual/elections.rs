@@ -121,7 +121,7 @@ impl ManualCluster {
         }
         fail!(
             self.lab.or_unreached(NoProgress::Election),
-            "the log of n{candidate} is up-to-date, but {voters:?} don't elect it"
+            "{voters:?} don't elect n{candidate}, whose log the script takes to be up-to-date"
         )
     }
 }
