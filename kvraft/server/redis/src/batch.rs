@@ -253,7 +253,7 @@ impl Batch {
         }
         let has_offer = answers.has_offer();
         self.has_offer |= has_offer;
-        self.may_split |= is_write || has_call || sharing == Sharing::Alone;
+        self.may_split |= is_write || has_call || sharing.needs_own_request();
         self.is_split = shared.is_split();
         self.items.push(Item {
             answers,

@@ -95,8 +95,8 @@ impl<'a> Request<'a> {
     /// Adds an item with its commands. Returns false if the item belongs to a later request. This
     /// request must not be used any more then. The first item always fits.
     pub(crate) fn add(&mut self, item: &Item, commands: &'a [Command], facts: Facts<'_>) -> bool {
-        let may_share = !self.is_closed && item.sharing != Sharing::Alone;
-        self.is_closed = item.sharing == Sharing::Alone;
+        let may_share = !self.is_closed && !item.sharing.needs_own_request();
+        self.is_closed = item.sharing.needs_own_request();
         // The leader can keep a long reply out of the log only by ending the request before that
         // read. So the first write doesn't follow reads that are calls.
         let logs_earlier_calls = self.has_call && item.is_write && !self.has_write;

@@ -18,6 +18,14 @@ pub(crate) enum Sharing {
     WithoutOtherValues,
     /// It may take long, or need several pages.
     Alone,
+    /// Its plain form may need several pages, but the leader does it quickly.
+    Paged,
+}
+
+impl Sharing {
+    pub(crate) fn needs_own_request(self) -> bool {
+        matches!(self, Self::Alone | Self::Paged)
+    }
 }
 
 /// What a command needs beside its arguments. The sizes are upper limits.

@@ -76,7 +76,7 @@ pub(crate) const COMMANDS: &[Entry] = &[
     plain_read("randomkey", 1, "Returns a random key", random_key_in_pages)
         .no_keys()
         .any_key()
-        .sharing(Sharing::Alone)
+        .sharing(Sharing::Paged)
         .not_plain_in_multi()
         .on_draft(|db, _, out| out.maybe(db.draft.random_key(&mut db.host.rng()), Out::bulk))
         .route(Route::LeaderIfWhole),

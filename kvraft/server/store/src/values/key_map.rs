@@ -13,6 +13,7 @@ mod draw;
 mod uses;
 
 use column::{Column, Minima};
+use draw::Starts;
 use labgob::Bytes;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
@@ -39,8 +40,7 @@ const SHORT_KEY: usize = 22;
 pub(super) struct KeyMap<V> {
     /// Each leaf has the keys from its own in this map up to that of the next leaf. None is empty.
     leaves: BTreeMap<Bytes, Leaf<V>>,
-    /// The keys of `leaves` in any order, for a [random draw](draw).
-    starts: Vec<Bytes>,
+    starts: Starts,
     len: usize,
     by_deadline: Minima,
     uses: Locked<Uses>,
@@ -50,8 +50,6 @@ pub(super) struct KeyMap<V> {
 struct Leaf<V> {
     entries: Vec<(Bytes, V)>,
     columns: Option<Box<Columns>>,
-    /// Its place in [`KeyMap::starts`].
-    number: usize,
 }
 
 #[derive(Clone, Default)]
@@ -152,7 +150,7 @@ impl<V> Leaf<V> {
         }
         let entries = self.entries.split_off(half);
         self.entries.shrink_to_fit();
-        Self { entries, columns, number: 0 }
+        Self { entries, columns }
     }
 }
 
@@ -206,12 +204,12 @@ impl<V> KeyMap<V> {
     pub(crate) fn insert(&mut self, key: Bytes, value: V) -> Option<V> {
         let Some((_, leaf)) = self.leaves.range_mut::<Bytes, _>(..=&key).next_back() else {
             // The new leaf takes all lower keys too.
-            let leaf = Leaf { entries: vec![(key, value)], columns: None, number: 0 };
+            let leaf = Leaf { entries: vec![(key, value)], columns: None };
             self.add_leaf(Bytes::default(), leaf);
             self.len += 1;
             return None;
         };
-        let Leaf { entries, columns, .. } = leaf;
+        let Leaf { entries, columns } = leaf;
         let at = match search(entries, &key) {
             Ok(at) => return Some(mem::replace(&mut entries[at].1, value)),
             Err(at) => at,
@@ -235,7 +233,7 @@ impl<V> KeyMap<V> {
 
     pub(crate) fn remove(&mut self, key: &Bytes) -> Option<V> {
         let (start, leaf) = self.leaves.range_mut::<Bytes, _>(..=key).next_back()?;
-        let Leaf { entries, columns, .. } = leaf;
+        let Leaf { entries, columns } = leaf;
         let at = search(entries, key).ok()?;
         if let Some(columns) = columns {
             columns.deadlines.remove(at, entries, &mut self.by_deadline);
@@ -244,7 +242,7 @@ impl<V> KeyMap<V> {
         let (_, value) = entries.remove(at);
         if entries.is_empty() {
             let start = start.clone();
-            self.remove_leaf(&start);
+            self.remove_leaf(start);
         } else if 2 * entries.len() < entries.capacity() {
             entries.shrink_to_fit();
         }
@@ -259,7 +257,7 @@ impl<V> KeyMap<V> {
         let entry = leaf.get_mut().entries.pop();
         if leaf.get().entries.is_empty() {
             leaf.remove();
-            self.starts.pop();
+            self.starts.free_one();
             self.by_deadline.pop_last();
             self.uses.get_mut().minima.pop_last();
         }
@@ -303,9 +301,8 @@ impl<V> KeyMap<V> {
     /// Panics if the length, the starts or the minima don't match the leaves.
     pub(crate) fn check_invariants(&self) {
         let (mut len, mut by_deadline, mut by_use) = (0, Minima::new(), Minima::new());
-        assert_eq!(self.starts.len(), self.leaves.len(), "the number of leaves");
-        for (start, Leaf { entries, columns, number }) in &self.leaves {
-            assert_eq!(self.starts[*number], *start, "the start of leaf {number}");
+        assert!(self.starts.sorted().into_iter().eq(self.leaves.keys()), "the starts of leaves");
+        for Leaf { entries, columns } in self.leaves.values() {
             len += entries.len();
             if let Some(columns) = columns {
                 columns.deadlines.check(entries, &mut by_deadline);
@@ -322,7 +319,7 @@ impl<V> Default for KeyMap<V> {
     fn default() -> Self {
         Self {
             leaves: BTreeMap::new(),
-            starts: Vec::new(),
+            starts: Starts::default(),
             len: 0,
             by_deadline: Minima::new(),
             uses: Locked::default(),
@@ -386,7 +383,7 @@ mod tests {
             if step % 1_000 == 0 {
                 let mut freed = map.clone();
                 assert!(iter::from_fn(|| freed.pop_last()).eq(expected.clone().into_iter().rev()));
-                assert!(freed.is_empty() && freed.starts.is_empty());
+                assert!(freed.is_empty());
             }
         }
     }

@@ -33,7 +33,7 @@ impl<V> KeyMap<V> {
         if deadline.is_none() && self.by_deadline.is_empty() {
             return;
         }
-        if let Some((Leaf { entries, columns, .. }, at)) = find_mut(&mut self.leaves, key)
+        if let Some((Leaf { entries, columns }, at)) = find_mut(&mut self.leaves, key)
             && (deadline.is_some() || columns.is_some())
         {
             let deadlines = &mut columns.get_or_insert_default().deadlines;

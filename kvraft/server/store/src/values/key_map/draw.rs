@@ -4,31 +4,63 @@
 use super::{KeyMap, Leaf, MAX_LEAF};
 use labgob::Bytes;
 use labrpc::Rng;
+use std::collections::BTreeSet;
+
+/// The starts of all leaves, each once, and those of at most as many removed leaves.
+///
+/// A leaf doesn't know its place here. That would make its nodes as large as those of a snapshot's
+/// old values. Both would share the allocator's pages, which a snapshot then couldn't return: three
+/// million keys took 280 MB instead of 210.
+#[derive(Clone, Default)]
+pub(super) struct Starts {
+    all: Vec<Bytes>,
+    removed: BTreeSet<Bytes>,
+}
+
+impl Starts {
+    /// Frees a little memory of a map that is being freed.
+    pub(super) fn free_one(&mut self) {
+        self.all.pop();
+        self.removed.pop_last();
+    }
+
+    /// Returns the starts of the present leaves.
+    pub(super) fn sorted(&self) -> Vec<&Bytes> {
+        let mut present: Vec<_> =
+            self.all.iter().filter(|it| !self.removed.contains(*it)).collect();
+        present.sort_unstable();
+        present
+    }
+}
 
 impl<V> KeyMap<V> {
     /// Returns `None` if the map is empty. All keys are equally likely.
     pub(crate) fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
         // Each leaf counts as full, or else the keys of a small leaf would be more likely. So an
-        // attempt can miss, and on average at most `MAX_LEAF` attempts are needed.
+        // attempt can miss. On average, at most twice `MAX_LEAF` attempts are needed.
         let places = MAX_LEAF.min(self.len) as u64;
         loop {
-            let leaf = &self.leaves[rng.pick(&self.starts)?];
-            if let Some((key, _)) = leaf.entries.get(rng.below(places) as usize) {
+            if let Some(leaf) = self.leaves.get(rng.pick(&self.starts.all)?)
+                && let Some((key, _)) = leaf.entries.get(rng.below(places) as usize)
+            {
                 return Some(key);
             }
         }
     }
 
     pub(super) fn add_leaf(&mut self, start: Bytes, leaf: Leaf<V>) {
-        self.leaves.insert(start.clone(), Leaf { number: self.starts.len(), ..leaf });
-        self.starts.push(start);
+        if !self.starts.removed.remove(&start) {
+            self.starts.all.push(start.clone());
+        }
+        self.leaves.insert(start, leaf);
     }
 
-    pub(super) fn remove_leaf(&mut self, start: &Bytes) {
-        let Leaf { number, .. } = self.leaves.remove(start).expect("the leaf exists");
-        self.starts.swap_remove(number);
-        if let Some(moved) = self.starts.get(number) {
-            self.leaves.get_mut(moved).expect("each start has a leaf").number = number;
+    pub(super) fn remove_leaf(&mut self, start: Bytes) {
+        self.leaves.remove(&start);
+        self.starts.removed.insert(start);
+        if self.starts.removed.len() > self.leaves.len() {
+            self.starts =
+                Starts { all: self.leaves.keys().cloned().collect(), ..Starts::default() };
         }
     }
 }

@@ -45,7 +45,7 @@ impl<V> Entry<'_, V> {
 impl<V> KeyMap<V> {
     /// Makes a key the most recently used one, or takes it out of the order.
     pub(crate) fn set_evictable(&mut self, key: &Bytes, is_evictable: bool) {
-        if let Some((Leaf { entries, columns, .. }, at)) = find_mut(&mut self.leaves, key)
+        if let Some((Leaf { entries, columns }, at)) = find_mut(&mut self.leaves, key)
             && (is_evictable || columns.is_some())
         {
             let Uses { latest, minima } = self.uses.get_mut();
