@@ -108,7 +108,7 @@ fn check_story(mistake: Mistake, scenario: &str) {
     let mut runs = (0..10).map(|seed| case.run(seed, &Options::default()));
     let run = runs.find(|it| it.outcome.is_err()).unwrap();
     let (status, out) =
-        lab(&catalogue, &format!("lab replay {scenario} --seed {} --from 999", run.seed));
+        lab(&catalogue, &format!("lab replay {scenario} --seed {} --until 0", run.seed));
     assert_eq!(status, FAILED);
     assert!(out.ends_with(&format!("  play:      lab play {scenario} --seed {}\n", run.seed)));
     let (_, out) = lab(&catalogue, &format!("lab play {scenario} --seed {} --print", run.seed));
