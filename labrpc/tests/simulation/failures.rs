@@ -146,16 +146,16 @@ fn a_saved_command_of_a_test_with_fewer_faults_is_replayed() {
     let test = idle().always("both run", |world| world.processes().count() == 2);
     if std::env::var_os("LABRPC_REPLAY").is_some() {
         assert_fails(&test, "both run", &["It is a replay."]);
-        return;
-    }
-    for case in ["76e0 seed 2, crash n0#0 125ms", "a4a1 seed 13, crash n0#0 31.25ms"] {
-        let output = Command::new(std::env::current_exe().unwrap())
-            .env("LABRPC_REPLAY", case)
-            .args(["--exact", NAME])
-            .output()
-            .unwrap();
-        let printed = String::from_utf8(output.stdout).unwrap();
-        assert!(printed.contains("1 passed"), "{printed}");
+    } else {
+        for case in ["76e0 seed 2, crash n0#0 125ms", "a4a1 seed 13, crash n0#0 31.25ms"] {
+            let output = Command::new(std::env::current_exe().unwrap())
+                .env("LABRPC_REPLAY", case)
+                .args(["--exact", NAME])
+                .output()
+                .unwrap();
+            let printed = String::from_utf8(output.stdout).unwrap();
+            assert!(printed.contains("1 passed"), "{printed}");
+        }
     }
 }
 
