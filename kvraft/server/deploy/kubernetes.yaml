@@ -226,7 +226,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: kvraft-init-db9702
+  name: kvraft-init-575415
   namespace: "kvraft"
   labels:
     app.kubernetes.io/name: kvraft
