@@ -245,8 +245,8 @@ pub struct Config {
     pub check_quorum: bool,
     /// Whether a leader sends new commands, and the heartbeats that confirm new reads, only at its
     /// next wake-up, which is then due at once. So everything that the driver hands over before
-    /// that wake-up shares one request to each follower. The labs don't set this, but your own Raft
-    /// may always work so.
+    /// that wake-up shares one request to each follower. The labs leave this off, but a solution
+    /// of lab 2 may batch anyway.
     pub batching: bool,
     /// The additional time that a server in term 0 waits for a leader after it has booted. In a new
     /// cluster, the server with the shortest delay usually becomes the first leader.

@@ -307,7 +307,7 @@ where
             }
             self.follow_roster(roster);
             self.end_turn();
-            // Before its first turn, a server would also call the founders that are gone.
+            // This comes last, because the first turn forgets the founders that are gone.
             self.peers.connect(self.state.clock.now(), self.poll.registry(), tokens::to_server);
         }
     }

@@ -3,7 +3,6 @@
 use crate::groups::expect_soon;
 use crate::machine::{KillOnDrop, Machine, program, start_new, stop};
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use support::deadline;
 
@@ -66,8 +65,7 @@ fn a_local_cluster_ignores_no_variable_for_a_login() {
         command.stdout(Stdio::piped());
         command.stderr(File::create(machine.path("warnings")).unwrap());
         let mut cluster = KillOnDrop(command.spawn().unwrap());
-        let mut first_line = String::new();
-        BufReader::new(cluster.0.stdout.take().unwrap()).read_line(&mut first_line).unwrap();
+        let first_line = deadline::lines(&mut cluster.0).next().unwrap();
         assert!(first_line.contains("leader"), "{first_line}");
         let mut client = machine.client(1);
         assert!(client.ask("GET a").contains("NOAUTH"));

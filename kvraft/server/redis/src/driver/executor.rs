@@ -43,9 +43,6 @@ const EXECUTION_TIME: Duration = Duration::from_millis(5);
 /// A request begins no unit after this many bytes of effects and replies.
 const REQUEST_BYTES: usize = 1 << 20;
 
-/// A longer reply takes the buffer in which it was written.
-const MAX_COPIED_REPLY: usize = 1 << 20;
-
 /// A read with a longer reply doesn't share an entry of the log with writes.
 const MAX_LOGGED_READ: usize = 16 << 10;
 
@@ -439,7 +436,7 @@ impl<'a> Executor<'a> {
         self.db.count_reply(self.out.writer.output.len())?;
         let output = &mut self.out.writer.output;
         // The buffer of a short reply serves the next one too.
-        let is_long = output.len() > MAX_COPIED_REPLY;
+        let is_long = output.len() > 1 << 20;
         let reply = if is_long { mem::take(output).into() } else { output[..].into() };
         Ok(Response::Value(Some(reply)))
     }

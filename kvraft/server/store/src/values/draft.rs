@@ -417,7 +417,8 @@ impl<'a> Draft<'a> {
         if self.changed.is_empty() && drawn.is_some_and(|key| self.exists(key)) {
             return drawn;
         }
-        // The store lacks the draft's new keys, and many of its own may have expired together.
+        // The drawn key may have expired with many others, and is never one that the draft has
+        // added. So choose among the live keys that follow it.
         let after = drawn.map(|key| &**key);
         let up_to_drawn = self.keys(None).take_while(|key| Some(&***key) <= after);
         let next: Vec<_> = self.keys(after).chain(up_to_drawn).take(NEIGHBOURS).collect();
