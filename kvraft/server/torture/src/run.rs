@@ -159,7 +159,7 @@ fn draw_setup(settings: &Settings, seed: u64) -> Setup {
         disk_bytes: if settings.large { 2 * disk::BYTES } else { disk::BYTES },
         uses_proxy: rng.chance(2, 3) || settings.link_speed.is_some(),
         records: !is_filled && !settings.large,
-        earlier: settings.update_from.clone(),
+        earlier: settings.update_from.clone().map(|it| (it, Rng::stream(seed, [0, 0, 1]))),
     };
     if is_filled {
         // With small parts, a snapshot would take minutes.
@@ -330,7 +330,7 @@ impl Run<'_> {
         let mut rngs: Vec<_> = (0..self.groups.all.len()).map(|group| stream(2, group)).collect();
         let end = self.end.min(Instant::now() + rngs[0].duration(&ROUND));
         if updates {
-            self.groups.each(|_, servers| servers.update_all())?;
+            self.groups.each(|_, servers| servers.update_all(self.settings.recovery))?;
         }
         let (moves, others): (Vec<_>, Vec<_>) =
             self.possible.iter().partition(|it| **it == Fault::Move);
@@ -440,7 +440,7 @@ impl Run<'_> {
                     Ok(false) | Err(Trouble::Lost) => {}
                 }
                 self.groups.check()?;
-                self.groups.each(|_, servers| servers.update_if_too_old())?;
+                self.groups.each(|_, servers| servers.update_if_too_old(self.settings.recovery))?;
                 if waited > self.settings.recovery {
                     return Err(format!(
                         "{} doesn't answer, or lags behind, {} s after the last {after}",

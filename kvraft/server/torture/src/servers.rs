@@ -48,8 +48,8 @@ pub(crate) struct Setup {
     /// Whether they are connected through a proxy that can cut links.
     pub uses_proxy: bool,
     pub records: bool,
-    /// The program of an earlier version, from which the servers are updated.
-    pub earlier: Option<PathBuf>,
+    /// The program from which the servers are updated, and what draws the program of each start.
+    pub earlier: Option<(PathBuf, Rng)>,
 }
 
 /// The state of a server.
@@ -139,7 +139,7 @@ impl Servers {
             replacements: Replacements::default(),
             records: setup.records,
             disks,
-            earlier: setup.earlier.clone().map(|program| (program, Rng::new(first.into()))),
+            earlier: setup.earlier.clone(),
             network,
             _ports: locks,
         })

@@ -1,6 +1,6 @@
 //! Updates the servers from an earlier version.
 
-use super::{QUESTION_LIMIT, Servers, State};
+use super::{QUESTION_LIMIT, Servers};
 use crate::connection::{Connection, Reply};
 use std::path::PathBuf;
 use std::thread::sleep;
@@ -9,6 +9,7 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The level that a server's program supports, and the one that its data directory needs.
+#[derive(Clone, Copy)]
 struct Levels {
     program: u64,
     folder: u64,
@@ -22,17 +23,20 @@ impl Servers {
 
     /// Updates all servers if one is too old for the data. A store can raise its level by itself,
     /// which ends a rollback. An old server then takes no part until it is updated.
-    pub(crate) fn update_if_too_old(&mut self) -> Result<(), String> {
-        if !self.is_mixed() {
-            return Ok(());
-        }
-        let levels: Vec<_> = (0..self.processes.len()).filter_map(|it| self.levels(it)).collect();
-        let needed = levels.iter().map(|it| it.folder).max().unwrap_or(0);
-        if levels.iter().any(|it| it.program < needed) {
-            println!("a server is too old for level {needed}, so all are updated now");
-            self.update_all()?;
+    pub(crate) fn update_if_too_old(&mut self, recovery: Duration) -> Result<(), String> {
+        if self.is_mixed() && !self.too_old().is_empty() {
+            println!("a server is too old for the data, so all are updated now");
+            self.update_all(recovery)?;
         }
         Ok(())
+    }
+
+    /// Returns the servers whose program doesn't support the level of some server's data.
+    fn too_old(&self) -> Vec<usize> {
+        let levels: Vec<_> = (0..self.processes.len()).map(|it| self.levels(it)).collect();
+        let needed = levels.iter().flatten().map(|it| it.folder).max().unwrap_or(0);
+        let is_too_old = |server: &usize| levels[*server].is_some_and(|it| it.program < needed);
+        (0..levels.len()).filter(is_too_old).collect()
     }
 
     fn levels(&self, server: usize) -> Option<Levels> {
@@ -40,21 +44,49 @@ impl Servers {
         Some(Levels { program: level("program_level")?, folder: level("folder_level")? })
     }
 
-    /// Updates the running servers one after the other. From now on, all run this version.
-    pub(crate) fn update_all(&mut self) -> Result<(), String> {
+    /// Updates the servers one after the other, as the manual says: none is stopped before all have
+    /// the data, which may take `recovery` each time. From now on, all run this version.
+    pub(crate) fn update_all(&mut self, recovery: Duration) -> Result<(), String> {
         let Some((earlier, _)) = self.earlier.take() else { return Ok(()) };
         let count = self.processes.len();
         for server in 0..count {
-            if self.state(server) == State::Running {
-                self.stop(server);
-                if server == count - 1 && count > 2 {
-                    self.return_too_old(server, earlier.clone())?;
-                }
-                self.start(server)?;
-                sleep(SECOND);
+            self.wait_for_data(recovery)?;
+            self.stop(server);
+            if server == count - 1 && count > 2 {
+                self.return_too_old(server, earlier.clone())?;
             }
+            self.start(server)?;
         }
         Ok(())
+    }
+
+    /// Waits until each server votes, and has applied what is committed. Updates those that are too
+    /// old for that.
+    fn wait_for_data(&mut self, recovery: Duration) -> Result<(), String> {
+        let mut waited = Duration::ZERO;
+        loop {
+            sleep(SECOND);
+            waited += SECOND;
+            self.check()?;
+            for server in self.too_old() {
+                self.stop(server);
+                self.start(server)?;
+            }
+            let Some(server) = self.without_data() else { return Ok(()) };
+            if waited > recovery {
+                let what = format!("lacks data {} s after an update", waited.as_secs());
+                return Err(self.explain(server, &what));
+            }
+        }
+    }
+
+    fn without_data(&self) -> Option<usize> {
+        let mut servers = 0..self.processes.len();
+        let committed = servers.clone().filter_map(|it| self.figure(it, "commit_index")).max();
+        servers.find(|&server| {
+            self.figure(server, "rejoining") != Some(0)
+                || self.figure(server, "applied_index") < committed
+        })
     }
 
     /// While a server is down, the others must take a new kind of write. It comes back with the earlier program for a
