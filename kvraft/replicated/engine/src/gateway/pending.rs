@@ -47,7 +47,7 @@ pub(crate) struct Pending<O> {
     timeouts_left: u32,
     /// How often the request has been sent.
     requests: u32,
-    /// How many timeouts in a row have passed while the cluster was busy.
+    /// How many timeouts in a row have passed while the cluster was busy, and no copy was refused.
     #[serde(skip)]
     busy_timeouts: u32,
     #[serde(skip)]
@@ -175,6 +175,7 @@ impl<O: Serialize> Pending<O> {
         }
         // Another copy may be in the log, and this leader hasn't applied it yet.
         self.copies.fallback = Some((now + REQUEST_TIMEOUT, fallback));
+        self.busy_timeouts = 0;
         self.copies.is_in_doubt.then_some(Err(fallback))
     }
 

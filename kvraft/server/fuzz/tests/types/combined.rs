@@ -333,6 +333,12 @@ fn a_refused_write_waits_for_its_other_copy_during_a_long_script() {
 }
 
 #[test]
+fn the_wait_before_a_refusal_does_not_shorten_the_wait_for_the_other_copies() {
+    let texts = [SLOW, SLOW, "Refused(", "Refused(", "Refused(", "LPOP {a}q -> -OOM"];
+    replay(include_str!("refused-after-a-long-wait.json"), &texts);
+}
+
+#[test]
 fn a_slow_read_does_not_run_again_while_its_reply_is_on_its_way() {
     replay(include_str!("late-copy-of-a-read.json"), &["EVAL_RO", SLOW, "{a}q -> [\"w2.1.2^768\""]);
 }
