@@ -173,9 +173,12 @@ fn a_lost_group_disconnects_only_the_subscribers_of_its_databases() {
 
 /// Checks that a server refuses keys and messages, for this reason.
 fn expect_no_service(machine: &Machine, number: u16, reason: &str) {
-    for command in ["GET a", "SET a 2", "BLPOP q 0", "SUBSCRIBE news", "PUBLISH news a"] {
-        let answer = machine.client(number).ask(command);
+    let on_channels = ["SUBSCRIBE news", "PUBLISH news a", "PUBSUB CHANNELS"];
+    for command in ["GET a", "SET a 2", "BLPOP q 0"].into_iter().chain(on_channels) {
+        let mut client = machine.client(number);
+        let answer = client.ask(command);
         assert!(answer.starts_with("LOADING") && answer.contains(reason), "{command}: {answer}");
+        client.expect_end();
     }
 }
 

@@ -106,7 +106,9 @@ pub(super) fn subscriptions(
     };
     for (at, request) in conversation.requests.iter().enumerate() {
         let Some(answer) = &request.answer else { break };
-        if request.is_for_subscribers() && !answer.reply.is_error(SPLIT) {
+        // The reader of the connection decides whether these refusals are allowed.
+        let is_refused = answer.reply.is_error(SPLIT) || answer.reply.is_error("LOADING");
+        if request.is_for_subscribers() && !is_refused {
             let (name, channel) =
                 (Bytes::from(request.words[0].to_ascii_lowercase()), &request.words[1]);
             let key = (name[0] == b'p', channel.clone());

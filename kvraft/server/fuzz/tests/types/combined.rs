@@ -389,6 +389,12 @@ fn a_new_subscriber_waits_behind_a_long_reply_of_another_group() {
 }
 
 #[test]
+fn no_command_runs_behind_a_subscription_that_gets_loading() {
+    let texts = ["PSUBSCRIBE c1 -> -LOADING", "LPOP {a}q -> no answer"];
+    replay(include_str!("subscriber-at-a-loading-server.json"), &texts);
+}
+
+#[test]
 fn a_save_begins_again_after_a_needless_fetch() {
     replay(include_str!("needless_fetch.json"), &["fetches snapshot"]);
 }

@@ -92,7 +92,7 @@ fn count_receivers(arguments: Arguments<'_>, shared: &Shared, engine: &Engine, s
 
 fn query(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
     if let Err(error) = client.check_channels() {
-        return client.writer.error(&error);
+        return client.refuse_channels(&error);
     }
     let words = arguments.from(1).map(Bytes::from).collect();
     client.ask_all_servers(arguments, Question::Subscribers(words, client.databases()));

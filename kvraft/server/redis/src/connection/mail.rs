@@ -34,7 +34,7 @@ impl Connection {
             if self.awaited_mail() > 0 {
                 return self.defer();
             }
-            return self.writer.error(&error);
+            return self.refuse_channels(&error);
         }
         let wanted = if needs_feed { self.feed() } else { None };
         let in_use = self.mailbox.as_ref().map(|it| it.borrow());
@@ -70,6 +70,13 @@ impl Connection {
             Some(only) if only != self.database => Err(no_channels(only)),
             _ => Ok(()),
         }
+    }
+
+    /// Writes an error of [`check_channels`](Self::check_channels). `LOADING` also closes the
+    /// connection, as for any other command, because libraries repeat the whole pipeline.
+    pub(crate) fn refuse_channels(&mut self, error: &str) {
+        self.writer.error(error);
+        self.is_closing |= self.shared.refusal.get().is_some();
     }
 
     /// Returns the database whose channels this client uses. `None` if all share their channels.
