@@ -60,9 +60,11 @@ impl Servers {
         Ok(())
     }
 
-    /// Waits until each server votes, and has applied what is committed. Updates those that are too
-    /// old for that.
+    /// Waits until each server votes, and has applied what is committed now. Updates those that are
+    /// too old for that.
     fn wait_for_data(&mut self, recovery: Duration) -> Result<(), String> {
+        let count = self.processes.len();
+        let committed = (0..count).filter_map(|it| self.figure(it, "commit_index")).max();
         let mut waited = Duration::ZERO;
         loop {
             sleep(SECOND);
@@ -72,21 +74,16 @@ impl Servers {
                 self.stop(server);
                 self.start(server)?;
             }
-            let Some(server) = self.without_data() else { return Ok(()) };
+            let lacks_data = |server: &usize| {
+                self.figure(*server, "rejoining") != Some(0)
+                    || self.figure(*server, "applied_index") < committed
+            };
+            let Some(server) = (0..count).find(lacks_data) else { return Ok(()) };
             if waited > recovery {
                 let what = format!("lacks data {} s after an update", waited.as_secs());
                 return Err(self.explain(server, &what));
             }
         }
-    }
-
-    fn without_data(&self) -> Option<usize> {
-        let mut servers = 0..self.processes.len();
-        let committed = servers.clone().filter_map(|it| self.figure(it, "commit_index")).max();
-        servers.find(|&server| {
-            self.figure(server, "rejoining") != Some(0)
-                || self.figure(server, "applied_index") < committed
-        })
     }
 
     /// While a server is down, the others must take a new kind of write. It comes back with the earlier program for a
