@@ -76,7 +76,12 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
             self.ticks.wait = TimeWait::None;
             return false;
         }
-        self.levels.ask_programs(cx, self.local(), self.room.others(), level);
+        // All questions share one pause. Asking at each repetition could keep the leader from ever
+        // asking the others to mark their disks.
+        let voters = self.room.voters(self.leading_since, cx.now);
+        if !voters.are_enough(|server| self.levels.knows(server, level)) {
+            self.levels.ask_programs(cx, self.local(), self.room.others(), level);
+        }
         self.ticks.wait = TimeWait::FirstWrite;
         true
     }

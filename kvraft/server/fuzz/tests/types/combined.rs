@@ -283,7 +283,7 @@ fn a_subscriber_waits_for_the_last_messages_of_the_old_group() {
 #[test]
 fn a_read_beside_a_forgotten_write_is_not_in_doubt() {
     shrunk(&[], json!({"sessions": 1}))
-        .with("seed", 12_926.into())
+        .with("seed", 9.into())
         .with("network", "reliable".into())
         .at(40, 0, "RPOP {a}q;SCARD {a}s")
         .at(33, 1, "PEXPIRE {a}h 900")
@@ -392,6 +392,12 @@ fn a_new_subscriber_waits_behind_a_long_reply_of_another_group() {
 fn no_command_runs_behind_a_subscription_that_gets_loading() {
     let texts = ["PSUBSCRIBE c1 -> -LOADING", "LPOP {a}q -> no answer"];
     replay(include_str!("subscriber-at-a-loading-server.json"), &texts);
+}
+
+#[test]
+fn a_write_that_waits_for_the_time_of_day_does_not_keep_a_level_from_a_large_one() {
+    let texts = ["** begins to use level: 4", "w6.1.2^5000 -> OK"];
+    replay(include_str!("first-writes-at-a-new-leader.json"), &texts);
 }
 
 #[test]
