@@ -224,8 +224,7 @@ impl Faults<'_> {
     fn measure_hang(&mut self, round: &Round) -> Result<(), String> {
         let count = self.repairs.len();
         let has_other_groups = round.servers.len() > count;
-        if count < 3 || has_other_groups || self.servers.is_mixed() || self.servers.awaits_rejoin()
-        {
+        if count < 3 || has_other_groups || self.servers.is_mixed() || self.servers.awaits_data() {
             return Ok(());
         }
         // The clients of the round connect meanwhile.
@@ -329,7 +328,7 @@ impl Faults<'_> {
         let replaces = self.servers.replaces
             && self.repairs.len() > 2
             && self.rng.chance(1, 2)
-            && !self.servers.awaits_rejoin();
+            && !self.servers.awaits_data();
         let fault = if replaces {
             Fault::LostFolder
         } else if cuts_power {
@@ -338,9 +337,9 @@ impl Faults<'_> {
             drawn
         };
         let victims = self.draw_victims(fault, round);
-        // Only one server can lose its folder at a time, and it must have come back before the next one does.
+        // Only one server can lose data at a time, and it must have come back before the next one does.
         if victims.is_empty()
-            || fault == Fault::LostFolder && (victims.len() > 1 || self.servers.awaits_rejoin())
+            || fault == Fault::LostFolder && (victims.len() > 1 || self.servers.awaits_data())
         {
             return Ok(());
         }

@@ -1,19 +1,17 @@
 //! The server processes of one group.
 
+mod losses;
 mod recordings;
 mod replacements;
 mod updates;
 
 use crate::connection::Address;
-use crate::damage;
 use crate::disk::Disk;
 use crate::hangs::{self, Hang};
 use crate::network::Network;
 use crate::syncs::{self, Last, Plan};
-use kvraft_server::serve::prepare_to_rejoin;
 use labrpc::Rng;
 use replacements::Replacements;
-use runtime::JournalOptions;
 use std::fs::{self, File};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -80,7 +78,7 @@ pub(crate) struct Servers {
     log_limit: u64,
     part_bytes: u64,
     processes: Vec<Server>,
-    /// The last server that has lost its folder, until it has come back.
+    /// The last server that has lost its folder or its snapshot, until it has come back.
     lost: Option<usize>,
     pub replaces: bool,
     addition: Option<replacements::Addition>,
@@ -347,47 +345,6 @@ impl Servers {
         self.disks[server].repair()?;
         self.processes[server].state = State::Running;
         Ok(())
-    }
-
-    /// Kills a server, and checks that it would notice damaged files. Also damages the snapshot of the first
-    /// server, because the others can replace it.
-    pub(crate) fn damage(&mut self, server: usize, rng: &mut Rng) -> Result<(), String> {
-        self.kill(server);
-        let data = self.data(server);
-        let options = JournalOptions { segment_bytes: self.log_limit };
-        damage::check(&data, &self.folder.join("damaged"), options, rng)?;
-        if server == 0 { damage::damage_snapshot(&data, rng) } else { Ok(()) }
-    }
-
-    /// Kills a server, and replaces its data by what lets it take part again.
-    pub(crate) fn lose_folder(&mut self, server: usize) -> Result<(), String> {
-        self.kill(server);
-        self.lost = Some(server);
-        let data = self.data(server);
-        let clear = || -> io::Result<()> {
-            for entry in fs::read_dir(&data)? {
-                let path = entry?.path();
-                if path.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
-            }
-            Ok(())
-        };
-        clear().map_err(|error| format!("can't clear {}: {error}", data.display()))?;
-        if self.replaces {
-            self.replacements.begin();
-            self.begin_addition(server);
-            return Ok(());
-        }
-        prepare_to_rejoin(&data)
-    }
-
-    /// Returns whether a server has lost its folder and isn't known to have come back.
-    pub(crate) fn awaits_rejoin(&mut self) -> bool {
-        let figure = if self.replaces { "learner" } else { "rejoining" };
-        self.lost = self.lost.filter(|&server| self.figure(server, figure) != Some(0));
-        if self.lost.is_none() {
-            self.replacements.end();
-        }
-        self.lost.is_some()
     }
 
     /// Tells a server to stop, and doesn't wait for it.

@@ -34,7 +34,7 @@ impl Servers {
     /// Returns why a replacement hasn't ended. It has when the new server votes, and each server
     /// knows that the old one doesn't.
     pub(crate) fn unfinished_replacement(&mut self) -> Option<String> {
-        if self.awaits_rejoin() {
+        if self.awaits_data() {
             return Some(self.explain(self.lost?, "was replaced, but its successor doesn't vote"));
         }
         let count = self.addresses.len();
