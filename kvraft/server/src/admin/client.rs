@@ -11,10 +11,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, BufRead, ErrorKind, Write};
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// How many times as long a server may take if it has to wait for others. It gives up earlier.
 const LONG_WAITS: usize = 6;
+
+/// How long to wait for a server to apply its log, and how often to look.
+const LOG_LIMIT: Duration = Duration::from_secs(1);
+const LOG_PAUSE: Duration = Duration::from_millis(10);
 
 /// The failure of a server that has accepted the connection.
 pub(crate) const NO_REPLY: &str = "no answer within a second";
@@ -90,6 +94,28 @@ pub(crate) fn keys_by_database(info: &Info) -> BTreeMap<u32, u64> {
     let keys =
         |name: &String| Some((name.strip_prefix("db")?.parse().ok()?, part(info, name, "keys")?));
     info.keys().filter_map(keys).collect()
+}
+
+/// Repeats `INFO` until the server has applied the entries that it knew of at first. Returns the
+/// last answer. Fails if the server has no leader, or needs more than a second.
+pub(crate) fn wait_for_log(
+    mut ask: impl FnMut() -> Result<Info, Failure>,
+) -> Result<Info, Failure> {
+    let mut info = ask()?;
+    if number(&info, "leader_id") == Some(0) {
+        return Err(Failure::Silence("it knows no leader".into()));
+    }
+    let [last, missing] =
+        ["last_index", "catch_up_entries"].map(|it| number(&info, it).unwrap_or(0));
+    let end = Instant::now() + LOG_LIMIT;
+    while number(&info, "applied_index").unwrap_or(0) < last.saturating_add(missing) {
+        if Instant::now() >= end {
+            return Err(Failure::Silence("it is still catching up with the log".into()));
+        }
+        std::thread::sleep(LOG_PAUSE);
+        info = ask()?;
+    }
+    Ok(info)
 }
 
 /// Returns the role of a server: `leader`, `follower`, `stopped` if it has left the cluster after

@@ -1,6 +1,6 @@
 //! Carries the requests of the groups' [`Admin`](admin::Admin) to real servers.
 
-use super::client::{Client, Failure, Info, NO_REPLY, number, part};
+use super::client::{Client, Failure, Info, NO_REPLY, number, part, wait_for_log};
 use super::operator::{Operator, Progress};
 use super::retry::Retry;
 use kvraft_store::DATABASES;
@@ -10,10 +10,6 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
-
-/// How long to wait for a server to apply its log, and how often to look.
-const LOG_LIMIT: Duration = Duration::from_secs(1);
-const LOG_PAUSE: Duration = Duration::from_millis(10);
 
 pub(crate) type Admin = admin::Admin<Links>;
 
@@ -39,7 +35,9 @@ impl Links {
     fn open(&mut self, server: &str) -> Result<Client, Failure> {
         let result = self.operator.connect(server).and_then(|mut client| {
             if self.operator.console.is_none() {
-                wait_for_log(&mut client)?;
+                // A program may have just started the server. Its survey would show an old plan,
+                // or a cluster without groups.
+                wait_for_log(|| client.info())?;
             }
             client.into_link()
         });
@@ -58,26 +56,6 @@ impl Links {
         self.may_wait |= matches!(result, Err(Failure::Silence(_)));
         result
     }
-}
-
-/// Waits until a server has a leader, and has applied the entries that it has now. A program may
-/// have just started it, and its survey would show an old plan, or a cluster without groups.
-fn wait_for_log(client: &mut Client) -> Result<(), Failure> {
-    let mut info = client.info()?;
-    if number(&info, "leader_id") == Some(0) {
-        return Err(Failure::Silence("it knows no leader".into()));
-    }
-    let [last, missing] =
-        ["last_index", "catch_up_entries"].map(|it| number(&info, it).unwrap_or(0));
-    let end = Instant::now() + LOG_LIMIT;
-    while number(&info, "applied_index").unwrap_or(0) < last.saturating_add(missing) {
-        if Instant::now() >= end {
-            return Err(Failure::Silence("it is still catching up with the log".into()));
-        }
-        std::thread::sleep(LOG_PAUSE);
-        info = client.info()?;
-    }
-    Ok(())
 }
 
 impl Transport for Links {

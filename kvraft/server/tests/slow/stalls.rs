@@ -221,6 +221,25 @@ fn a_backup_and_an_export_go_on_if_their_server_fails_in_the_middle() {
     redis.expect(&[("DBSIZE", "3000")]);
 }
 
+/// A new leader answers a waiting read before its follower knows that the last write is committed.
+#[test]
+fn an_export_that_begins_in_an_election_does_not_warn_of_the_write_before_it() {
+    let (other, _redis, _) = or_skip!(start_redis(&[]));
+    let machine = Machine::new();
+    let servers = machine.start_three(&[]);
+    let leader = find_leader(&machine, 1, 0);
+    let mut client = machine.client(leader);
+    deadline::until(|| client.ask("SET a 1") == "OK");
+    signal("-STOP", &[&servers[usize::from(leader) - 1]]);
+    thread::scope(|scope| {
+        for follower in (1..=3).filter(|it| *it != leader) {
+            let (redis, cluster) = (other.address(5), machine.address(follower));
+            let export = format!("export {redis} --replace --cluster {cluster}");
+            scope.spawn(move || succeeds(&export, "copied: 1"));
+        }
+    });
+}
+
 #[test]
 fn a_restore_waits_for_a_server_that_freezes_during_its_checks() {
     let (machine, port, server) = start_new(&[]);

@@ -5,7 +5,7 @@ use super::address::Address;
 use super::databases::Selected;
 use super::direction::Direction;
 use super::wire::{Command, Reply, command, exchange, size};
-use crate::admin::client::{Failure, advise};
+use crate::admin::client::{Failure, Info, advise, wait_for_log};
 use crate::admin::retry::Retry;
 use crate::cli::output::warn;
 use kvraft_host::operator::client::{Client, ClientError};
@@ -55,6 +55,31 @@ impl Link {
     pub(crate) fn find_server(&mut self) -> Result<Address, String> {
         self.ask(command!["EXISTS", ""])?;
         Ok(self.servers[0].clone())
+    }
+
+    /// Returns an answer to `INFO` that covers all acknowledged writes.
+    ///
+    /// `INFO` shows the server's own replica, and a follower learns only from the next heartbeat
+    /// that an entry is committed. The leader answers a read after it has sent its entries, so
+    /// the follower then knows for which entry to wait.
+    pub(crate) fn current_info(&mut self) -> Result<Info, String> {
+        let retry = self.retry();
+        let read_and_ask = |link: &mut Self| {
+            let reply = link.repeat(&[command!["DBSIZE"], command!["INFO"]])?.remove(1);
+            Ok(link.accepted(reply)?.info())
+        };
+        loop {
+            match wait_for_log(|| read_and_ask(self).map_err(Failure::Unusable)) {
+                Ok(info) => return Ok(info),
+                Err(Failure::Silence(why)) => {
+                    let waited = retry.wait(&format!("{}: {why}", self.server()));
+                    waited.map_err(|why| format!("can't use the cluster: {why}"))?;
+                    self.client = None;
+                    self.servers.rotate_left(1);
+                }
+                Err(failure) => return Err(failure.into()),
+            }
+        }
     }
 
     pub(crate) fn select(&mut self, database: u32) -> Result<Selected, String> {

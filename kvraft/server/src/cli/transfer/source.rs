@@ -8,11 +8,11 @@ use super::link::Link;
 use super::memory::{Memory, SETTINGS};
 use super::tls;
 use super::wire::{Command, Reply, command, exchange, size};
-use crate::admin::client::{Info, number};
+use crate::admin::client::{Info, has_groups, number};
 use crate::cli::admin::retry;
 use kvraft_host::operator::client::Client;
 use kvraft_host::resp::ErrorReply;
-use kvraft_store::MAX_VALUE;
+use kvraft_store::{DATABASES, MAX_VALUE};
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
@@ -97,6 +97,9 @@ impl Source {
             return Err(source.failure("it is a Sentinel, which has no keys. Name its master"));
         }
         source.before.info = info;
+        if source.address.is_cluster() {
+            source.before = source.counters()?;
+        }
         // Each further kind of command costs memory. Only the settings tell if a replica evicts.
         if !source.before.is_replica() {
             let memory = Memory::new(&source.before.info, Info::new(), free);
@@ -300,6 +303,17 @@ impl Source {
 
     /// Returns the source's present state.
     pub(crate) fn counters(&mut self) -> Result<Counters, String> {
+        if has_groups(&self.before.info) {
+            // From the replies, the server learns how many writes the other groups have done.
+            for database in 0..DATABASES.into() {
+                if matches!(self.select(database)?, Selected::Done) {
+                    self.ask(command!["DBSIZE"])?;
+                }
+            }
+        }
+        if let Connection::Cluster(link) = &mut self.connection {
+            return Ok(Counters { info: link.current_info()?, calls: Info::new() });
+        }
         let info = self.ask(command!["INFO"])?.info();
         Ok(Counters { info, calls: self.ask(command!["INFO", "commandstats"])?.info() })
     }

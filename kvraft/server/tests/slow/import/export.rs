@@ -118,6 +118,18 @@ fn an_export_of_groups_is_incomplete_if_its_user_may_not_read_all_databases() {
     expect(as_user("a").spawn(), 0, &[]);
 }
 
+/// Without requests, a group hears only once a second how many writes the others have done.
+#[test]
+fn an_export_of_groups_does_not_warn_of_the_writes_before_it() {
+    let (machine, _redis, _) = or_skip!(start_redis(&[]));
+    let _servers = [1, 2].map(|it| KillOnDrop(machine.start_group(it, &[])));
+    succeeds(&format!("{} --whole", machine.join(2, 1)), "");
+    for database in 0..4 {
+        fill(&mut machine.client(2), &format!("SELECT {database}; SET a 1; SET a 2"));
+        expect(export(&machine.address(REDIS), &machine).arg("--replace").spawn(), 0, &[]);
+    }
+}
+
 #[test]
 fn a_master_in_cluster_mode_needs_all_slots() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&["--cluster-enabled", "yes"]));
