@@ -337,7 +337,7 @@ impl Faults<'_> {
             drawn
         };
         let victims = self.draw_victims(fault, round);
-        // Only one server can lose data at a time, and it must have come back before the next one does.
+        // A server that has lost data must have come back before the next one loses any.
         if victims.is_empty()
             || fault == Fault::LostFolder && (victims.len() > 1 || self.servers.awaits_data())
         {

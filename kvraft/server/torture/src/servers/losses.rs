@@ -9,14 +9,17 @@ use runtime::JournalOptions;
 use std::{fs, io};
 
 impl Servers {
-    /// Kills a server, and checks that it would notice damaged files. Also damages the snapshot of the first
-    /// server, unless another one has lost data: a committed entry may be on only these two disks.
+    /// Kills a server, and checks that it would notice damaged files. Also damages the snapshot of
+    /// the first server, unless another one has lost data: a committed entry may be on only these
+    /// two disks.
     pub(crate) fn damage(&mut self, server: usize, rng: &mut Rng) -> Result<(), String> {
+        // A dead server can't say that it has got its data back.
+        let may_lose_data = server == 0 && !self.awaits_data();
         self.kill(server);
         let data = self.data(server);
         let options = JournalOptions { segment_bytes: self.log_limit };
         damage::check(&data, &self.folder.join("damaged"), options, rng)?;
-        if server > 0 || self.awaits_data() {
+        if !may_lose_data {
             return Ok(());
         }
         self.lost = Some(server);

@@ -35,7 +35,7 @@ impl Servers {
     /// knows that the old one doesn't.
     pub(crate) fn unfinished_replacement(&mut self) -> Option<String> {
         if self.awaits_data() {
-            return Some(self.explain(self.lost?, "was replaced, but its successor doesn't vote"));
+            return Some(self.explain(self.lost?, "has lost its data, and doesn't vote again"));
         }
         let count = self.addresses.len();
         let server = (0..count).find(|&server| self.figure(server, "servers") != Some(count))?;
