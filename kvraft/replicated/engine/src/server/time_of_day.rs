@@ -76,8 +76,8 @@ impl<S: Hosted, R: Extensions> Server<S, R> {
             self.ticks.wait = TimeWait::None;
             return false;
         }
-        // All questions share one pause. Asking at each repetition could keep the leader from ever
-        // asking the others to mark their disks.
+        // After any question about levels, the leader asks none for `ASK_INTERVAL`. If it asked at
+        // each repetition of this write, it might never ask the others to mark their disks.
         let voters = self.room.voters(self.leading_since, cx.now);
         if !voters.are_enough(|server| self.levels.knows(server, level)) {
             self.levels.ask_programs(cx, self.local(), self.room.others(), level);
