@@ -96,26 +96,27 @@ pub(crate) fn keys_by_database(info: &Info) -> BTreeMap<u32, u64> {
     info.keys().filter_map(keys).collect()
 }
 
-/// Repeats `INFO` until the server has applied the entries that it knew of at first. Returns the
-/// last answer. Fails if the server has no leader, or needs more than a second.
+/// Repeats `INFO` until the server has caught up, and has applied the entries that it had then.
+/// Returns the last answer. Fails if the server has no leader, or needs more than a second.
 pub(crate) fn wait_for_log(
     mut ask: impl FnMut() -> Result<Info, Failure>,
 ) -> Result<Info, Failure> {
-    let mut info = ask()?;
-    if number(&info, "leader_id") == Some(0) {
-        return Err(Failure::Silence("it knows no leader".into()));
-    }
-    let [last, missing] =
-        ["last_index", "catch_up_entries"].map(|it| number(&info, it).unwrap_or(0));
-    let end = Instant::now() + LOG_LIMIT;
-    while number(&info, "applied_index").unwrap_or(0) < last.saturating_add(missing) {
+    let (end, mut awaited) = (Instant::now() + LOG_LIMIT, None);
+    loop {
+        let info = ask()?;
+        if number(&info, "leader_id") == Some(0) {
+            return Err(Failure::Silence("it knows no leader".into()));
+        }
+        let [last, applied] =
+            ["last_index", "applied_index"].map(|it| number(&info, it).unwrap_or(0));
+        if !info.contains_key("catch_up") && applied >= *awaited.get_or_insert(last) {
+            return Ok(info);
+        }
         if Instant::now() >= end {
             return Err(Failure::Silence("it is still catching up with the log".into()));
         }
         std::thread::sleep(LOG_PAUSE);
-        info = ask()?;
     }
-    Ok(info)
 }
 
 /// Returns the role of a server: `leader`, `follower`, `stopped` if it has left the cluster after
@@ -357,6 +358,7 @@ impl From<Failure> for NoReply {
 mod tests {
     use super::*;
     use std::assert_matches;
+    use std::collections::VecDeque;
     use std::net::TcpListener;
     use std::thread;
 
@@ -391,6 +393,19 @@ mod tests {
         for version in ["0.8.0", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION")] {
             assert_eq!(check(version), Ok(()));
         }
+    }
+
+    /// A server that fetches a snapshot has applied its whole log, and misses no later entry.
+    #[test]
+    fn the_wait_for_a_log_outlasts_the_fetch_of_a_snapshot() {
+        let mut answers = VecDeque::from([
+            "last_index:5\napplied_index:5\ncatch_up:fetches a snapshot\ncatch_up_entries:0",
+            "last_index:9\napplied_index:8",
+            "last_index:9\napplied_index:9",
+        ]);
+        // On a slow machine, one wait may end too early.
+        while wait_for_log(|| Ok(parse_info(answers.pop_front().unwrap().as_bytes()))).is_err() {}
+        assert!(answers.is_empty(), "{answers:?}");
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl Link {
         Ok(self.servers[0].clone())
     }
 
-    /// Returns an answer to `INFO` that covers all acknowledged writes.
+    /// Returns an answer to `INFO` from a server that has applied the entries of its leader.
     ///
     /// `INFO` shows the server's own replica, and a follower learns only from the next heartbeat
     /// that an entry is committed. The leader answers a read after it has sent its entries, so

@@ -98,7 +98,7 @@ impl Source {
         }
         source.before.info = info;
         if source.address.is_cluster() {
-            source.before = source.counters()?;
+            source.before.info = source.cluster_info(&Vec::from_iter(0..DATABASES.into()))?;
         }
         // Each further kind of command costs memory. Only the settings tell if a replica evicts.
         if !source.before.is_replica() {
@@ -303,19 +303,25 @@ impl Source {
 
     /// Returns the source's present state.
     pub(crate) fn counters(&mut self) -> Result<Counters, String> {
+        let info = self.ask(command!["INFO"])?.info();
+        Ok(Counters { info, calls: self.ask(command!["INFO", "commandstats"])?.info() })
+    }
+
+    /// Returns the `INFO` of a cluster. Its count of writes covers those to these databases.
+    pub(crate) fn cluster_info(&mut self, databases: &[u32]) -> Result<Info, String> {
         if has_groups(&self.before.info) {
             // From the replies, the server learns how many writes the other groups have done.
-            for database in 0..DATABASES.into() {
-                if matches!(self.select(database)?, Selected::Done) {
+            for database in databases {
+                if matches!(self.select(*database)?, Selected::Done) {
                     self.ask(command!["DBSIZE"])?;
                 }
             }
         }
-        if let Connection::Cluster(link) = &mut self.connection {
-            return Ok(Counters { info: link.current_info()?, calls: Info::new() });
+        match &mut self.connection {
+            Connection::Cluster(link) => link.current_info(),
+            // A restore reads from a server that has only the backup.
+            Connection::OneServer(_) => Ok(self.ask(command!["INFO"])?.info()),
         }
-        let info = self.ask(command!["INFO"])?.info();
-        Ok(Counters { info, calls: self.ask(command!["INFO", "commandstats"])?.info() })
     }
 
     /// Returns the name that `INFO` has for the selected database.

@@ -87,13 +87,15 @@ struct Step {
 impl Target {
     pub(crate) fn connect(mut link: Link, replace: bool) -> Result<Self, String> {
         let id = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
-        if link.ask(command!["DBSIZE"])?.needs_login() {
+        // A server that has just started knows its groups only after a read.
+        let count = link.ask(command!["DBSIZE"])?;
+        if count.needs_login() {
             let server = link.server();
             return Err(format!(
                 "{server} needs a password: put it into the variable REDISCLI_AUTH"
             ));
         }
-        let info = link.current_info()?;
+        let info = link.pipeline(&[command!["INFO"]])?[0].info();
         check_kind(&mut link, &info)?;
         let direction = link.direction;
         let receipt = has_groups(&info).then(|| format!("kvraft-import:{id:x}:receipt"));

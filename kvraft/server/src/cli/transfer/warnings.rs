@@ -9,10 +9,11 @@ const IMPORT_AGAIN: &str = "Stop its clients, and import again into an empty clu
 
 /// Returns the lines for the report, after these databases were copied.
 pub(crate) fn collect(source: &mut Source, databases: &[u32]) -> Result<Vec<String>, String> {
-    let after = source.counters()?;
     if source.address.is_cluster() {
-        return Ok(Vec::from_iter(writes_to_cluster(&source.before.info, &after.info)));
+        let after = source.cluster_info(databases)?;
+        return Ok(Vec::from_iter(writes_to_cluster(&source.before.info, &after)));
     }
+    let after = source.counters()?;
     if after.info.is_empty() {
         let line = "The source refuses INFO, so it may have other databases, or may have been \
                     written to.";
