@@ -97,23 +97,24 @@ pub(crate) fn keys_by_database(info: &Info) -> BTreeMap<u32, u64> {
 }
 
 /// Repeats `INFO` until the server has caught up, and has applied the entries that it had then.
-/// Returns the last answer. Fails if the server has no leader, or needs more than a second.
-pub(crate) fn wait_for_log(
-    mut ask: impl FnMut() -> Result<Info, Failure>,
-) -> Result<Info, Failure> {
+/// Returns the last answer, or why the server is behind: it has no leader, or needs more than a
+/// second. Fails if `ask` does.
+pub(crate) fn wait_for_log<E>(
+    mut ask: impl FnMut() -> Result<Info, E>,
+) -> Result<Result<Info, &'static str>, E> {
     let (end, mut awaited) = (Instant::now() + LOG_LIMIT, None);
     loop {
         let info = ask()?;
         if number(&info, "leader_id") == Some(0) {
-            return Err(Failure::Silence("it knows no leader".into()));
+            return Ok(Err("it knows no leader"));
         }
         let [last, applied] =
             ["last_index", "applied_index"].map(|it| number(&info, it).unwrap_or(0));
         if !info.contains_key("catch_up") && applied >= *awaited.get_or_insert(last) {
-            return Ok(info);
+            return Ok(Ok(info));
         }
         if Instant::now() >= end {
-            return Err(Failure::Silence("it is still catching up with the log".into()));
+            return Ok(Err("it is still catching up with the log"));
         }
         std::thread::sleep(LOG_PAUSE);
     }
@@ -395,7 +396,7 @@ mod tests {
         }
     }
 
-    /// A server that fetches a snapshot has applied its whole log, and misses no later entry.
+    /// A server that fetches a snapshot has applied its whole log, and reports no missing entries.
     #[test]
     fn the_wait_for_a_log_outlasts_the_fetch_of_a_snapshot() {
         let mut answers = VecDeque::from([
@@ -403,8 +404,9 @@ mod tests {
             "last_index:9\napplied_index:8",
             "last_index:9\napplied_index:9",
         ]);
+        let mut ask = || answers.pop_front().map(|it| parse_info(it.as_bytes())).ok_or(());
         // On a slow machine, one wait may end too early.
-        while wait_for_log(|| Ok(parse_info(answers.pop_front().unwrap().as_bytes()))).is_err() {}
+        while wait_for_log(&mut ask).expect("the last answer ends the wait").is_err() {}
         assert!(answers.is_empty(), "{answers:?}");
     }
 

@@ -37,7 +37,7 @@ impl Links {
             if self.operator.console.is_none() {
                 // A program may have just started the server. Its survey would show an old plan,
                 // or a cluster without groups.
-                wait_for_log(|| client.info())?;
+                wait_for_log(|| client.info())?.map_err(|why| Failure::Silence(why.into()))?;
             }
             client.into_link()
         });

@@ -66,18 +66,12 @@ impl Link {
         let retry = self.retry();
         let read_and_ask = |link: &mut Self| {
             let reply = link.repeat(&[command!["DBSIZE"], command!["INFO"]])?.remove(1);
-            Ok(link.accepted(reply)?.info())
+            link.accepted(reply).map(|reply| reply.info())
         };
         loop {
-            match wait_for_log(|| read_and_ask(self).map_err(Failure::Unusable)) {
+            match wait_for_log(|| read_and_ask(self))? {
                 Ok(info) => return Ok(info),
-                Err(Failure::Silence(why)) => {
-                    let waited = retry.wait(&format!("{}: {why}", self.server()));
-                    waited.map_err(|why| format!("can't use the cluster: {why}"))?;
-                    self.client = None;
-                    self.servers.rotate_left(1);
-                }
-                Err(failure) => return Err(failure.into()),
+                Err(why) => self.turn_to_next_server(&retry, why)?,
             }
         }
     }
@@ -149,12 +143,21 @@ impl Link {
                     if error.is_refusal() { advise(&error) } else { Failure::of(error).into() }
                 }
             };
-            self.client = None;
-            let why = format!("{server}: {why}");
-            let waited = if refusals == self.servers.len() { Err(why) } else { retry.wait(&why) };
-            waited.map_err(|why| format!("can't use the cluster: {why}"))?;
-            self.servers.rotate_left(1);
+            if refusals == self.servers.len() {
+                self.client = None;
+                return Err(format!("can't use the cluster: {server}: {why}"));
+            }
+            self.turn_to_next_server(&retry, &why)?;
         }
+    }
+
+    /// Leaves the server for this reason, and pauses. Fails if the time for retries is over.
+    fn turn_to_next_server(&mut self, retry: &Retry, why: &str) -> Result<(), String> {
+        self.client = None;
+        let waited = retry.wait(&format!("{}: {why}", self.server()));
+        waited.map_err(|why| format!("can't use the cluster: {why}"))?;
+        self.servers.rotate_left(1);
+        Ok(())
     }
 
     fn attempt(&mut self, commands: &[Command]) -> Result<Vec<Reply>, ClientError> {
