@@ -73,6 +73,24 @@ install_new_redis() {
 
 install_browser() { [ -n "${LAB_CHROMIUM:-}" ] || from_apt chromium chromium; }
 
+# shellcheck disable=SC2034 # The scripts that read this file use them.
+newest_go=1.26 oldest_go=1.24
+
+# With `designs`, golab has the features of the release build of `lab`, and reuses its libraries.
+test_golab() { cargo test --release --locked --package={designs,golab} --test go "$@"; }
+
+# Checks that a lab's skeleton compiles without warnings, and that its tests fail with a text.
+skeleton() {
+    local lab=$1 filter=$2 expected=$3 log="$out/ci-$1.log"
+    # Their tests fail at once, so optimisation would only cost time.
+    if (cd "docs/labs/$lab" && CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_TARGET_DIR="$out/labs" \
+        cargo test --locked --config profile.dev.package.harness.opt-level=0 "$filter" >"$log" 2>&1); then
+        echo "$lab passes its tests, and should not"
+        return 1
+    fi
+    if grep -q '^warning' "$log" || ! grep -q "$expected" "$log"; then cat "$log"; return 1; fi
+}
+
 # Runs these checks of cargo-deny.
 deny() {
     if ! from_conda cargo-deny cargo-deny 0.19; then
@@ -92,6 +110,6 @@ find_browser() {
 }
 
 # The benchmarks have no tests. Their libraries turn on a feature with which cargo would compile
-# the default packages a second time. `.ci/run designs` tests the designs, in release.
+# the default packages a second time. `.ci/run designs` tests the other two, in release.
 # shellcheck disable=SC2034 # The scripts that read this file use it.
-workspace=(--workspace --exclude benches --exclude designs)
+workspace=(--workspace --exclude benches --exclude designs --exclude scenarios)

@@ -1,7 +1,7 @@
 //! Keeps `cargo test` short.
 //!
 //! A test that computes or waits for long has `#[ignore = "long"]`, and a random test runs only
-//! some cases. `cargo test -- --include-ignored` runs both kinds in full, and CI does that.
+//! some cases. `cargo test -- --include-ignored` runs both kinds in full.
 //! The test programs named `slow` run only with `--test slow`.
 
 use std::ops::Div;
