@@ -241,6 +241,27 @@ fn an_export_that_begins_in_an_election_does_not_warn_of_the_write_before_it() {
 }
 
 #[test]
+fn an_import_at_a_follower_that_lags_does_not_warn_of_deleted_keys() {
+    let (other, _redis, _) = or_skip!(start_redis(&[]));
+    let machine = Machine::new();
+    let servers = machine.start_three(&[]);
+    let leader = find_leader(&machine, 1, 0);
+    let follower = leader % 3 + 1;
+    let mut client = machine.client(leader);
+    deadline::until(|| client.ask("SELECT 1") == "OK" && client.ask("SET a 1") == "OK");
+    deadline::until(|| machine.client(follower).ask("INFO").contains("db1:"));
+    signal("-STOP", &[&servers[usize::from(follower) - 1]]);
+    let write = format!("SET a {}", "x".repeat(60_000));
+    for _ in 0..500 {
+        client.ask(&write);
+    }
+    deadline::until(|| client.ask("FLUSHALL") == "OK");
+    signal("-CONT", &[&servers[usize::from(follower) - 1]]);
+    let (redis, cluster) = (other.address(5), machine.address(follower));
+    succeeds(&format!("import {redis} --cluster {cluster}"), "copied: 0");
+}
+
+#[test]
 fn a_restore_waits_for_a_server_that_freezes_during_its_checks() {
     let (machine, port, server) = start_new(&[]);
     let server = Arc::new(KillOnDrop(server));

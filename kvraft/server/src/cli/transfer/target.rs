@@ -150,10 +150,10 @@ impl Target {
         Ok(selected)
     }
 
-    /// Returns the number of keys in each database that had some before the copy. With groups,
-    /// they are counted now, because `INFO` has only those of one group.
+    /// Returns the number of keys in each database that had some before the copy. A cluster's
+    /// keys are counted now, because `INFO` shows one replica of one group, which may lag.
     pub(crate) fn sizes(&mut self) -> Result<BTreeMap<u32, u64>, String> {
-        if !has_groups(&self.info) {
+        if self.link.direction == Direction::Export {
             return Ok(keys_by_database(&self.info));
         }
         let mut sizes = BTreeMap::new();
