@@ -82,9 +82,14 @@ test_golab() { cargo test --release --locked --package={designs,golab} --test go
 # Checks that a lab's skeleton compiles without warnings, and that its tests fail with a text.
 skeleton() {
     local lab=$1 filter=$2 expected=$3 log="$out/ci-$1.log"
-    # Their tests fail at once, so optimisation would only cost time.
+    # Their tests fail at once, so optimisation would only cost time. With the same settings, the
+    # skeletons also share their dependencies.
+    local settings=(
+        '--config=profile.dev.package."*".debug-assertions=false'
+        --config=profile.dev.package.{bincode,harness,labgob,labrpc,raft,rand_xoshiro,serde_core}.opt-level=0
+    )
     if (cd "docs/labs/$lab" && CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_TARGET_DIR="$out/labs" \
-        cargo test --locked --config profile.dev.package.harness.opt-level=0 "$filter" >"$log" 2>&1); then
+        cargo test --locked "${settings[@]}" "$filter" >"$log" 2>&1); then
         echo "$lab passes its tests, and should not"
         return 1
     fi
