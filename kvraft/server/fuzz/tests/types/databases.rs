@@ -41,13 +41,19 @@ fn a_watched_key_counts_as_changed_in_another_database() {
 
 #[test]
 fn what_was_popped_for_a_client_that_has_left_returns_to_its_database() {
-    for end in 101..108 {
-        case(&[])
-            .with("databases", json!([3]))
-            .at(0, 0, "RPUSH q job")
-            .between(100, end, 1, "BLPOP q 0")
-            .passes(&[]);
-    }
+    // The pop is committed, but its server hears that only after the client has left.
+    case(&[
+        "1000ms clog n0 -> n2",
+        "1000ms clog n1 -> n2",
+        "1200ms unclog n0 -> n2",
+        "1200ms unclog n1 -> n2",
+    ])
+    .with("databases", json!([3]))
+    .at(0, 2, "RPUSH q job")
+    .between(1_010, 1_050, 2, "BLPOP q 0")
+    .at(1_100, 0, "EXISTS q")
+    .at(3_000, 0, "LRANGE q 0 -1")
+    .passes(&["EXISTS q -> 0", r#"LRANGE q 0 -1 -> ["job"]"#]);
 }
 
 #[test]
