@@ -80,10 +80,11 @@ newest_go=1.26 oldest_go=1.24
 test_golab() { cargo test --release --locked --package={designs,golab} --test go "$@"; }
 
 # Checks that a lab's skeleton compiles without warnings, and that its tests fail with a text.
+# Usage: LAB FILTER TEXT
 skeleton() {
     local lab=$1 filter=$2 expected=$3 log="$out/ci-$1.log"
-    # Their tests fail at once, so optimisation would only cost time. With the same settings, the
-    # skeletons also share their dependencies.
+    # The tests fail at once, so optimisation would only cost time. With the same settings, all
+    # skeletons share one build of their dependencies.
     local settings=(
         '--config=profile.dev.package."*".debug-assertions=false'
         --config=profile.dev.package.{bincode,harness,labgob,labrpc,raft,rand_xoshiro,serde_core}.opt-level=0
@@ -115,6 +116,7 @@ find_browser() {
 }
 
 # The benchmarks have no tests. Their libraries turn on a feature with which cargo would compile
-# the default packages a second time. `.ci/run designs` tests the other two, in release.
+# the default packages a second time. `.ci/run designs` tests the packages `designs` and `scenarios`,
+# in release.
 # shellcheck disable=SC2034 # The scripts that read this file use it.
 workspace=(--workspace --exclude benches --exclude designs --exclude scenarios)
