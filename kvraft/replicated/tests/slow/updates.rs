@@ -19,6 +19,10 @@ enum LaterOp {
     Reset,
     Count,
     WithoutLevel,
+    /// The earlier version has a `Duration` here, with the second field `nanos`.
+    AlarmIn {
+        secs: u64,
+    },
 }
 
 impl Machine for Later {
@@ -29,7 +33,7 @@ impl Machine for Later {
     fn apply(&mut self, op: &LaterOp, _: At) -> u64 {
         match op {
             LaterOp::Reset => *self = Self { resets: self.resets + 1, count: 0 },
-            LaterOp::Count | LaterOp::WithoutLevel => self.count += 1,
+            LaterOp::Count | LaterOp::WithoutLevel | LaterOp::AlarmIn { .. } => self.count += 1,
         }
         self.count
     }
@@ -78,6 +82,17 @@ fn an_operation_without_its_level_is_never_skipped() {
     get(old.call(Op::AnyKey));
     let why = get(new.wait_for_status(|it| it.ended.clone())).unwrap_err();
     assert!(why.to_string().contains("unknown variant `AnyKey`"), "{why}");
+}
+
+#[test]
+fn a_server_stops_at_an_operation_with_a_field_that_it_lacks() {
+    let cluster = Cluster::new(2);
+    let never_leads = Duration::from_secs(3);
+    let old = cluster.start(1);
+    let new = cluster.builder(2).election_timeout(never_leads).start(Later::default()).unwrap();
+    get(old.call(Op::AlarmIn(Duration::new(600, 1))));
+    let why = get(new.wait_for_status(|it| it.ended.clone())).unwrap_err();
+    assert!(why.to_string().contains("unknown field `nanos`"), "{why}");
 }
 
 #[test]

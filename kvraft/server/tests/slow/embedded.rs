@@ -12,8 +12,10 @@ mod example;
 
 use clap::Parser;
 use example::{Op, Tickets};
+use kvraft::rsm::{Outcome, Sessions};
 use kvraft_server::serve::{Serve, run_service};
-use kvraft_server::{CallError, Running, TextProtocol};
+use kvraft_server::store::{Command, Response, Store};
+use kvraft_server::{CallError, Hosted, Running, TextProtocol};
 use signal_hook::consts::SIGTERM;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -78,6 +80,70 @@ fn a_server_that_has_stopped_does_nothing() {
     assert_eq!(server.call(Op::Take), Err(CallError::Stopped));
     assert!(!server.is_running());
     assert_eq!(start_alone(&folder, port).unwrap().call(Op::Look), Ok(102));
+}
+
+#[test]
+fn a_dropped_call_never_begins_and_a_detached_one_does() {
+    let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
+    let peers = [port, port + 1].map(|port| format!("127.0.0.1:{port}"));
+    let start = |id: usize| {
+        let data = folder.path().join(id.to_string());
+        Running::start(&Serve::new(id, &[&peers[0], &peers[1]], data), Tickets::default()).unwrap()
+    };
+    let server = start(1);
+    drop(server.begin(Op::Take));
+    server.begin(Op::Take).detach();
+    let _other = start(2);
+    deadline::until(|| server.call(Op::Look).is_ok_and(|it| it > 0));
+    assert_eq!(server.call(Op::Look), Ok(1));
+}
+
+/// The example's service, with a method that only `Hosted` has.
+#[derive(Clone, Debug, Default)]
+struct HostedTickets(Tickets);
+
+impl Hosted for HostedTickets {
+    type Op = Op;
+    type Reply = u64;
+
+    fn apply(&mut self, op: &Op) -> Outcome<u64> {
+        self.0.apply(op)
+    }
+
+    fn sessions(&mut self, op: &Op) -> Option<&mut Sessions<u64>> {
+        self.0.sessions(op)
+    }
+
+    fn is_read(op: &Op) -> bool {
+        Tickets::is_read(op)
+    }
+
+    fn save(&self) -> Vec<u8> {
+        self.0.save()
+    }
+
+    fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
+        self.0.load(state)
+    }
+
+    fn without_room(&self, _: &Op) -> Option<u64> {
+        Some(0)
+    }
+}
+
+#[test]
+fn a_service_that_becomes_hosted_keeps_its_data() {
+    let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
+    assert_eq!(start_alone(&folder, port).unwrap().call(Op::Take), Ok(1));
+    let options = server_options(&format!("127.0.0.1:{port}"), folder.path(), &[]);
+    let server = Running::start(&options, HostedTickets::default()).unwrap();
+    assert_eq!(server.call(Op::Take), Ok(2));
+}
+
+#[test]
+fn the_store_is_applied_through_hosted() {
+    let put = Command::Put { key: "a".into(), value: "1".into() };
+    assert_eq!(Store::default().apply(&put), Outcome::Done(Response::Stored));
 }
 
 /// The first start of a new cluster needs all servers.

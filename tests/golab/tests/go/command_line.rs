@@ -81,6 +81,8 @@ fn a_wrong_folder_or_go_gets_one_sentence() {
     };
     refusal(empty.path(), "", "start golab in the folder of your 6.824 or 6.5840 repository");
     refusal(&course, &empty.path().to_string_lossy(), "`go` is not on the PATH; install Go 1.24");
+    let without_go = [("PATH", &*empty.path().to_string_lossy())];
+    assert_has(&golab(&course, &without_go, "list", 2), &["`go` is not on the PATH"]);
     let path = fake_go(&empty, "echo /; echo go1.21.5");
     refusal(&course, &path, "go1.21.5 is too old for golab");
     let path = fake_go(&empty, r#"[ "$1" = env ] || exec go "$@"; echo /; echo go1.99"#);

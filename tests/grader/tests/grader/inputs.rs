@@ -22,3 +22,13 @@ fn parts_can_be_the_text_of_a_file() {
     }
     is_refused(command(&[&lab2, "--parts", "\u{feff}"]), "--parts names no part");
 }
+
+#[test]
+fn seeds_in_utf_16_need_a_byte_order_mark() {
+    let folder = tempfile::tempdir().unwrap();
+    let bytes: Vec<u8> = "4711\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(folder.path().join("seeds"), bytes).unwrap();
+    let mut grader = command(&[".", "--visible", "0", "--seeds-file", "seeds"]);
+    grader.current_dir(folder.path());
+    is_refused(grader, "UTF-16 without a byte order mark: save it as UTF-8");
+}

@@ -41,6 +41,23 @@ fn a_value_that_a_deletion_has_returned_leaves_the_files_and_is_in_no_backup() {
     assert!(!has_secret(rescued.as_ref()));
 }
 
+/// A recording wraps the disk in another `Persister`, which must pass on `erase`.
+#[test]
+fn a_deleted_value_leaves_the_log_of_a_recorded_server() {
+    let (machine, _, server) = start_new(&["--log-limit", "65536", "--record"]);
+    let _server = KillOnDrop(server);
+    let is_stored = || {
+        let mut files = fs::read_dir(machine.path(1)).unwrap().flatten();
+        files.any(|it| {
+            !it.file_name().to_string_lossy().starts_with("recording") && has_secret(&it.path())
+        })
+    };
+    machine.client(1).expect(&[(&format!("SET a {SECRET}"), "OK")]);
+    assert!(wait_for(60, is_stored));
+    machine.client(1).expect(&[("DEL a", "1"), ("BGSAVE", "")]);
+    assert!(wait_for(60, || !is_stored()));
+}
+
 #[test]
 fn a_reply_leaves_the_files_of_whichever_group_has_given_it() {
     let machine = Machine::new();

@@ -135,6 +135,24 @@ fn a_writer_sees_the_disks_and_replaces_a_database_with_a_larger_one() {
 }
 
 #[test]
+fn a_restore_into_groups_refuses_a_writer_without_retries() {
+    let machine = Machine::new();
+    let [users, admin, writer, file] = ["users", "a", "w", "file"].map(|it| machine.path(it));
+    let text = "[a]\npassword = 'a'\nrole = 'admin'\n[w]\npassword = 'w'\nrole = 'write'";
+    for (path, text) in [(&users, text), (&admin, "a"), (&writer, "w")] {
+        std::fs::write(path, text).unwrap();
+    }
+    let _servers = [1, 2].map(|it| KillOnDrop(machine.start_group(it, &["--users-file", &users])));
+    let address = machine.address(1);
+    succeeds(&format!("{} --whole --password-file {admin}", machine.join(2, 1)), "");
+    machine.client(1).expect(&[("AUTH w", "OK"), ("SET a 1", "OK")]);
+    succeeds(&format!("backup {file} {address} --password-file {admin}"), "");
+    // Retries would outlast the test's deadline.
+    let restore = format!("restore {file} --cluster {address} --database 0 --into 1 --timeout 1h");
+    fails(&format!("{restore} --password-file {writer}"), "admin");
+}
+
+#[test]
 fn each_server_must_take_the_flush_and_the_longest_value() {
     let machine = Machine::new();
     let [users, password, file] = ["users", "password", "file"].map(|it| machine.path(it));

@@ -33,6 +33,8 @@ fn groups_in_the_middle_of_a_copy() {
     let hurry = format!("move --database 2 --to 2 --speed 32MB --wait --store 127.0.0.1:{port}");
     assert!(wait_for(60, || run(&hurry).0));
     check_contents(port);
+    // A store that was sharded before 0.9.0 keeps its independent databases.
+    Client::new(port).expect(&[("SELECT 1", "OK"), ("PUBLISH news a", "0"), ("FLUSHALL", "OK")]);
     servers.into_iter().for_each(stop);
 }
 

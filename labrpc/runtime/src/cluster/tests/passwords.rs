@@ -234,3 +234,18 @@ fn a_single_server_that_has_begun_anew_beside_its_cluster_never_starts_again() {
         assert_eq!(fill_new_folder(folder.path(), |_| Ok(())).is_ok(), !has_data);
     }
 }
+
+/// Without certificates, a server of 0.8.0 can't show that it has the password.
+#[test]
+fn a_new_server_accepts_version_0_8_0_only_with_certificates() {
+    let (_folders, [a, b, _]) = complete_cluster();
+    let hello = released_hello(&b, Some("old"));
+    for has_tls in [false, true] {
+        let (_folder, learner) = added(&a, 3);
+        let empty = prepared();
+        for mut new in [learner, load(&empty, 2)] {
+            new.set_access(access(OLD, false), has_tls, false).unwrap();
+            assert_eq!(new.check_password(&hello, Verdict::Unproven).is_ok(), has_tls);
+        }
+    }
+}
