@@ -52,14 +52,25 @@ impl Segment {
     /// Some file systems need new space even to overwrite a file. If there is none, nothing has
     /// changed.
     pub(crate) fn append(&mut self, frame: &mut Vec<u8>) -> io::Result<()> {
+        let end = self.used + frame.len() as u64;
+        if self.used > 0 && end > self.bytes {
+            // The new length must be durable first. Otherwise a power cut could leave a file that
+            // ends inside this frame, and a reader would take it for one that has lost its end.
+            self.file.set_len(end).located(&self.path)?;
+            self.sync()?;
+        }
         if !self.direct.try_write(frame, self.used, self.bytes).located(&self.path)? {
             self.write_through_cache(frame).located(&self.path)?;
         }
-        sync_file(&self.file, &self.path).map_err(final_error).located(&self.path)?;
+        self.sync()?;
         self.direct.on_appended(frame, self.used);
-        self.used += frame.len() as u64;
-        self.bytes = self.bytes.max(self.used);
+        self.used = end;
+        self.bytes = self.bytes.max(end);
         Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        sync_file(&self.file, &self.path).map_err(final_error).located(&self.path)
     }
 
     /// Adds zeros to the frame, up to the end of the last page: if only a part of a page is

@@ -1,13 +1,13 @@
 //! A journal that gets no descriptor and no thread. `power_cuts.rs` has random shortages.
 
-use super::Journal;
 use super::files::Kind;
-use super::power_cuts::Recorded;
+use super::power_cuts::{Recorded, new_folder};
 use super::tests::{SMALL, commit, recorded_journal};
+use super::{Journal, JournalReader};
 use crate::durable;
 use crate::stopper::Stopper;
 use crate::tests::wait_until;
-use labrpc::Persister;
+use labrpc::{Persister, Rng};
 use std::io::ErrorKind;
 
 fn refuse(recorded: &Recorded, refusals: u64) {
@@ -34,6 +34,26 @@ fn the_segment_grows_until_there_is_a_next_one() {
     assert_eq!(journal.folder.list(Kind::Segment).unwrap(), [1, 2, 3, 4]);
     drop(journal);
     assert_eq!(recorded.open().log(), 1..42);
+}
+
+#[test]
+fn a_power_cut_while_the_segment_grows_does_not_look_like_damage() {
+    for seed in 0..100 {
+        let recorded = Recorded::new(new_folder(), SMALL, Rng::new(seed));
+        let mut journal = recorded.open();
+        journal.writer_mut().spare.wait().unwrap();
+        refuse(&recorded, u64::MAX);
+        for _ in 0..2 {
+            commit(&mut journal, &[1; 700]);
+        }
+        drop(recorded.after_power_cuts());
+        // This batch finds the second segment full, and no third one.
+        commit(&mut journal, &[1; 700]);
+        for folder in recorded.after_power_cuts() {
+            let reader = JournalReader::open(folder.path()).unwrap();
+            assert!(reader.has_end(), "seed {seed}: {:?}", reader.damage(None));
+        }
+    }
 }
 
 #[test]

@@ -57,7 +57,7 @@ enum Ending {
     /// The file ends with the batch. It is cut, or it was full.
     AtBatch,
     /// The file ends inside the next batch. It is cut, because only the first batch of a segment
-    /// can be larger than the zeros that it replaces.
+    /// can be written before the file is durably long enough.
     InsideBatch,
 }
 
