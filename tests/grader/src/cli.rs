@@ -281,6 +281,10 @@ fn hidden_seeds(path: &Path) -> Result<Vec<u64>, String> {
     // A comment may be in any encoding. Elsewhere, a damaged character makes its line invalid.
     let text = table::with_plain_line_ends(&encoding_rs::UTF_8.decode(&bytes).0);
     let name = path.display();
+    if text.contains('\0') {
+        let what = "a workbook, an archive, or UTF-16 without a byte order mark";
+        return Err(format!("--seeds-file {name} is {what}: save it as UTF-8"));
+    }
     let seeds = Seeds::parse(&text).map_err(|why| format!("{name}: {why}; {ADVICE}"))?;
     if seeds.is_empty() {
         return Err(format!("--seeds-file {name} has no seed: {ADVICE}"));
