@@ -34,6 +34,9 @@ pub(crate) fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Ove
     loop {
         let overview = match overview(admin, &servers) {
             Ok(overview) => overview,
+            Err(why) if admin.transport.is_refused() => {
+                return Err(Error::new(ErrorKind::Other, why));
+            }
             Err(why) => {
                 retry.wait(&why).map_err(|why| Error::new(if_silent.clone(), why))?;
                 continue;
