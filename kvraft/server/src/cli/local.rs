@@ -70,6 +70,7 @@ pub(crate) fn run(arguments: &Local) -> Result<(), String> {
     if arguments.databases != Databases::default() && arguments.groups == 1 {
         return Err("--whole, --split and --independent-databases need --groups 2 or more".into());
     }
+    check_password_file()?;
     let password = access().password()?;
     check_variables()?;
     let (send_stop, stop) = mpsc::channel();
@@ -140,6 +141,18 @@ pub(crate) fn run(arguments: &Local) -> Result<(), String> {
 fn access() -> Access {
     let file = config_file::find("password-file", |name| env::var_os(name));
     Access { certificates: None, password_file: file.map(PathBuf::from) }
+}
+
+/// Refuses a pipe, which would give the password only to its first reader.
+fn check_password_file() -> Result<(), String> {
+    match access().password_file {
+        Some(file) if file.exists() && !file.is_file() => Err(format!(
+            "KVRAFT_PASSWORD_FILE: {} isn't a regular file, and each server must read it. Name a \
+             file, or set KVRAFT_PASSWORD",
+            file.display()
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Tells the user of the variables that a local cluster doesn't read.

@@ -80,6 +80,18 @@ fn a_local_cluster_ignores_no_variable_for_a_login() {
 }
 
 #[test]
+fn a_local_cluster_takes_no_password_from_a_pipe() {
+    let machine = Machine::new();
+    let mut command = program();
+    command.args(["--servers=1", &format!("--port={}", machine.port(1))]);
+    command.args(["--data", &machine.path("data")]).env("KVRAFT_PASSWORD_FILE", "/dev/stdin");
+    let mut cluster = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    assert!(!deadline::wait(&mut cluster).success());
+    let error = std::io::read_to_string(cluster.stderr.take().unwrap()).unwrap();
+    assert!(error.contains("/dev/stdin isn't a regular file"), "{error}");
+}
+
+#[test]
 fn a_password_file_can_come_from_powershell() {
     let machine = Machine::new();
     let text = "\u{feff}secret\r\n".encode_utf16().flat_map(u16::to_le_bytes);
