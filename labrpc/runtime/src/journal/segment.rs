@@ -15,7 +15,7 @@ pub(crate) struct Segment {
     direct: DirectFile,
     /// The length of the frames.
     pub used: u64,
-    /// The length of the file.
+    /// The length of the file, without what a failed append has added.
     pub bytes: u64,
 }
 
@@ -49,13 +49,14 @@ impl Segment {
 
     /// Writes a frame and makes it durable.
     ///
-    /// Some file systems need new space even to overwrite a file. If there is none, nothing has
-    /// changed.
+    /// Some file systems need new space even to overwrite a file. If there is none, the earlier
+    /// frames are intact, and the call can be repeated.
     pub(crate) fn append(&mut self, frame: &mut Vec<u8>) -> io::Result<()> {
         let end = self.used + frame.len() as u64;
         if self.used > 0 && end > self.bytes {
             // The new length must be durable first. Otherwise a power cut could leave a file that
             // ends inside this frame, and a reader would take it for one that has lost its end.
+            // `bytes` stays, because the new part has no space on the disk yet.
             self.file.set_len(end).located(&self.path)?;
             self.sync()?;
         }

@@ -49,7 +49,10 @@ fn a_power_cut_while_the_segment_grows_does_not_look_like_damage() {
         drop(recorded.after_power_cuts());
         // This batch finds the second segment full, and no third one.
         commit(&mut journal, &[1; 700]);
-        for folder in recorded.after_power_cuts() {
+        assert!(journal.writer_mut().current.bytes > SMALL.segment_bytes);
+        let folders: Vec<_> = recorded.after_power_cuts().collect();
+        assert!(!folders.is_empty());
+        for folder in folders {
             let reader = JournalReader::open(folder.path()).unwrap();
             assert!(reader.has_end(), "seed {seed}: {:?}", reader.damage(None));
         }
