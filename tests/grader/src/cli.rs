@@ -272,6 +272,8 @@ fn part_names(values: &[String]) -> Result<Vec<&str>, String> {
 
 fn hidden_seeds(path: &Path) -> Result<Vec<u64>, String> {
     const ADVICE: &str = "write one large random number in each line";
+    const NO_TEXT: &str =
+        "this may be a workbook, or UTF-16 without a byte order mark: save it as UTF-8";
     let mut bytes = Vec::new();
     if path == Path::new("-") {
         io::stdin().read_to_end(&mut bytes).map_err(cannot_use(path))?;
@@ -281,11 +283,8 @@ fn hidden_seeds(path: &Path) -> Result<Vec<u64>, String> {
     // A comment may be in any encoding. Elsewhere, a damaged character makes its line invalid.
     let text = table::with_plain_line_ends(&encoding_rs::UTF_8.decode(&bytes).0);
     let name = path.display();
-    if text.contains('\0') {
-        let what = "a workbook, an archive, or UTF-16 without a byte order mark";
-        return Err(format!("--seeds-file {name} is {what}: save it as UTF-8"));
-    }
-    let seeds = Seeds::parse(&text).map_err(|why| format!("{name}: {why}; {ADVICE}"))?;
+    let advice = if text.contains('\0') { NO_TEXT } else { ADVICE };
+    let seeds = Seeds::parse(&text).map_err(|why| format!("{name}: {why}; {advice}"))?;
     if seeds.is_empty() {
         return Err(format!("--seeds-file {name} has no seed: {ADVICE}"));
     }
