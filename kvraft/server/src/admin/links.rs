@@ -27,11 +27,6 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// Returns whether all servers so far have refused, and one of them for a lasting reason.
-    pub(super) fn is_refused(&self) -> bool {
-        self.lasting_failure.is_some() && !self.may_wait
-    }
-
     /// Opens another connection, because a link doesn't take `INFO`.
     fn info(&self, server: &str) -> Option<Info> {
         Some(self.operator.ask(server).ok()?.0)

@@ -34,10 +34,13 @@ pub(crate) fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Ove
     loop {
         let overview = match overview(admin, &servers) {
             Ok(overview) => overview,
-            Err(why) if admin.transport.is_refused() => {
-                return Err(Error::new(ErrorKind::Other, why));
-            }
             Err(why) => {
+                // Later, the failure of one server must not end the wait for a move.
+                if first_plan.is_none()
+                    && let Some(lasting) = admin.transport.lasting_failure.take()
+                {
+                    return Err(lasting);
+                }
                 retry.wait(&why).map_err(|why| Error::new(if_silent.clone(), why))?;
                 continue;
             }

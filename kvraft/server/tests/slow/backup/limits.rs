@@ -148,8 +148,11 @@ fn a_restore_into_groups_refuses_a_writer_without_retries() {
     machine.client(1).expect(&[("AUTH w", "OK"), ("SET a 1", "OK")]);
     succeeds(&format!("backup {file} {address} --password-file {admin}"), "");
     // Retries would outlast the test's deadline.
-    let restore = format!("restore {file} --cluster {address} --database 0 --into 1 --timeout 1h");
-    fails(&format!("{restore} --password-file {writer}"), "admin");
+    let restore = format!("restore {file} --database 0 --into 1 --timeout 1h");
+    let absent = machine.address(3);
+    for servers in [address.clone(), format!("{address},{absent}")] {
+        fails(&format!("{restore} --cluster {servers} --password-file {writer}"), "admin");
+    }
 }
 
 #[test]
