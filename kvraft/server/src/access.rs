@@ -1,8 +1,10 @@
 //! What clients need to reach the servers: the cluster's authority, and a password.
 
 use crate::spelling::{decode, warn_of_odd_password};
-use std::path::PathBuf;
-use std::{env, fs};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::{env, fs, io};
 
 /// The environment variable with the password for clients.
 const VARIABLE: &str = "KVRAFT_PASSWORD";
@@ -20,7 +22,8 @@ pub struct Access {
 }
 
 impl Access {
-    /// Returns the password for clients, if there is one.
+    /// Returns the password for clients, if there is one. If the file is a pipe, only the first
+    /// call in a process reads it.
     ///
     /// # Errors
     /// If it can't be read, or is empty.
@@ -29,7 +32,7 @@ impl Access {
             Some(file) => {
                 let name = file.display();
                 let bytes =
-                    fs::read(file).map_err(|error| format!("can't read {name}: {error}"))?;
+                    read_repeatably(file).map_err(|error| format!("can't read {name}: {error}"))?;
                 // In UTF-8, a byte order mark is a part of the password, which clients may send.
                 let text = String::from_utf8(bytes.clone()).ok().or_else(|| decode(&bytes));
                 let text = text.ok_or_else(|| format!("can't read {name}. Save it as UTF-8"))?;
@@ -50,4 +53,17 @@ impl Access {
         warn_of_odd_password(&password, &format!("the password in {source}"));
         Ok(Some(password))
     }
+}
+
+/// Reads a file. A pipe gives its contents only once, so these are kept for later calls.
+fn read_repeatably(file: &Path) -> io::Result<Vec<u8>> {
+    static PIPES: Mutex<BTreeMap<PathBuf, Vec<u8>>> = Mutex::new(BTreeMap::new());
+    if file.is_file() {
+        return fs::read(file);
+    }
+    let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
+    if !pipes.contains_key(file) {
+        pipes.insert(file.into(), fs::read(file)?);
+    }
+    Ok(pipes[file].clone())
 }

@@ -70,7 +70,6 @@ pub(crate) fn run(arguments: &Local) -> Result<(), String> {
     if arguments.databases != Databases::default() && arguments.groups == 1 {
         return Err("--whole, --split and --independent-databases need --groups 2 or more".into());
     }
-    check_password_file()?;
     let password = access().password()?;
     check_variables()?;
     let (send_stop, stop) = mpsc::channel();
@@ -137,22 +136,10 @@ pub(crate) fn run(arguments: &Local) -> Result<(), String> {
     stop_all(servers)
 }
 
-/// Returns how to log in. The servers find the password in the same environment variables.
+/// Returns how to log in, as the environment variables say.
 fn access() -> Access {
     let file = config_file::find("password-file", |name| env::var_os(name));
     Access { certificates: None, password_file: file.map(PathBuf::from) }
-}
-
-/// Refuses a pipe, which would give the password only to its first reader.
-fn check_password_file() -> Result<(), String> {
-    match access().password_file {
-        Some(file) if file.exists() && !file.is_file() => Err(format!(
-            "KVRAFT_PASSWORD_FILE: {} isn't a regular file, and each server must read it. Name a \
-             file, or set KVRAFT_PASSWORD",
-            file.display()
-        )),
-        _ => Ok(()),
-    }
 }
 
 /// Tells the user of the variables that a local cluster doesn't read.
@@ -284,6 +271,7 @@ fn start(
     folder: &Path,
     arguments: &Local,
 ) -> Result<Child, String> {
+    let password = access().password()?;
     let start = || {
         runtime::create_folder(folder)?;
         let log = labrpc::private_file::open(
@@ -292,12 +280,14 @@ fn start(
         )?;
         let mut server = Command::new(env::current_exe()?);
         // These servers have only the options below.
-        let options = env::vars_os().map(|(name, _)| name).filter(|name| {
-            let name = name.to_string_lossy();
-            name.starts_with("KVRAFT_") && !name.starts_with("KVRAFT_PASSWORD")
-        });
-        for name in options {
-            server.env_remove(name);
+        for (name, _) in env::vars_os() {
+            if name.to_string_lossy().starts_with("KVRAFT_") {
+                server.env_remove(name);
+            }
+        }
+        // The password file may be a pipe, or this program's input.
+        if let Some(password) = &password {
+            server.env("KVRAFT_PASSWORD", password);
         }
         server.args(["serve", "--stop-with-input"]);
         if let Some(index) = (number.max(1) - 1).checked_rem(addresses.len()) {

@@ -3,6 +3,7 @@
 use crate::groups::expect_soon;
 use crate::machine::{KillOnDrop, Machine, program, start_new, stop};
 use std::fs::{self, File};
+use std::io::Write;
 use std::process::Stdio;
 use support::deadline;
 
@@ -80,15 +81,23 @@ fn a_local_cluster_ignores_no_variable_for_a_login() {
 }
 
 #[test]
-fn a_local_cluster_takes_no_password_from_a_pipe() {
+fn a_password_can_come_from_a_pipe() {
     let machine = Machine::new();
-    let mut command = program();
-    command.args(["--servers=1", &format!("--port={}", machine.port(1))]);
-    command.args(["--data", &machine.path("data")]).env("KVRAFT_PASSWORD_FILE", "/dev/stdin");
-    let mut cluster = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    assert!(!deadline::wait(&mut cluster).success());
-    let error = std::io::read_to_string(cluster.stderr.take().unwrap()).unwrap();
-    assert!(error.contains("/dev/stdin isn't a regular file"), "{error}");
+    let with_password = |arguments: &[&str]| {
+        let mut command = program();
+        command.args(arguments).env("KVRAFT_PASSWORD_FILE", "/dev/stdin");
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        process.stdin.take().unwrap().write_all(b"secret\n").unwrap();
+        KillOnDrop(process)
+    };
+    let (port, address) = (format!("--port={}", machine.port(1)), machine.address(1));
+    let mut cluster = with_password(&["--servers=1", &port, "--data", &machine.path("data")]);
+    let first_line = deadline::lines(&mut cluster.0).next().unwrap();
+    assert!(first_line.contains("leader"), "{first_line}");
+    machine.client(1).expect(&[("GET a", "NOAUTH"), ("AUTH secret", "OK")]);
+    for command in [&["status", &address][..], &["backup", &machine.path("file"), &address]] {
+        assert!(deadline::wait(&mut with_password(command).0).success(), "{command:?}");
+    }
 }
 
 #[test]
