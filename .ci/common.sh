@@ -76,9 +76,6 @@ install_browser() { [ -n "${LAB_CHROMIUM:-}" ] || from_apt chromium chromium; }
 # shellcheck disable=SC2034 # The scripts that read this file use them.
 newest_go=1.26 oldest_go=1.24
 
-# With `designs`, golab has the features of the release build of `lab`, and reuses its libraries.
-test_golab() { cargo test --release --locked --package={designs,golab} --test go "$@"; }
-
 # Checks that a lab's skeleton compiles without warnings, and that its tests fail with a text.
 # Usage: LAB FILTER TEXT
 skeleton() {
